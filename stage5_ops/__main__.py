@@ -147,8 +147,8 @@ def compose_scheduler(
     export_joined_load(metrics, joined.loads)
     rates_wakeup = threading.Event()
     batch_hooks = BatchHooks(
-        start_capacity=joined.start_limit.free_capacity,
-        delay=Gathering(joined.store, resources.clock).pause_after,
+        max_assignments=joined.start_limit.free_capacity,
+        pause_after_draining=Gathering(joined.store, resources.clock).pause_after,
         on_throttled=rates_wakeup.set,
     )
     leader = Leader(
@@ -176,13 +176,13 @@ def compose_scheduler(
         rates = RateScan(leader.store, term.leader, rates_wakeup)
         return [
             *joined.sending(leader.store, term, live),
-            leader.activity.wakes(absence, 4, standalone_sleep=4),
+            leader.activity.subscribe(absence, 4, standalone_sleep=4),
             leader.slow_when_idle(unstarted),
-            leader.activity.wakes(inventory, 4, standalone_sleep=8),
+            leader.activity.subscribe(inventory, 4, standalone_sleep=8),
             *bus_services(leader, joined.control_sender, term, live, heartbeats),
             leader.sleep_when_idle(rebalance),
-            rate_lines.wakes(rates),
-            leader.activity.wakes(seen.of_term(term, live.agents), 2, standalone_sleep=8),
+            rate_lines.subscribe(rates),
+            leader.activity.subscribe(seen.of_term(term, live.agents), 2, standalone_sleep=8),
             *([Ping(settings.ping_url, leader.store, resources.registry, term)] if settings.ping_url else []),
         ]
 
@@ -233,7 +233,7 @@ def compose_manager(
     vitals = full_cluster(cluster.vitals)
     if archive := archive_of(store):
         monitor = ArchiveMonitor(metrics, store, parts_of(archive, settings), resources.clock)
-        resources.waker.work(ArchiveKeys(store.keys).queue).wakes(monitor, 4, standalone_sleep=8)
+        resources.waker.work(ArchiveKeys(store.keys).queue).subscribe(monitor, 4, standalone_sleep=8)
         first, state, vitals = [*first, monitor], monitor.added_to(state), monitor.added_to(vitals)
     sentinels = sentinel_poller(settings, resources.clock)
     nodes = NodeCheck(settings, resources.clock)
@@ -252,15 +252,15 @@ def compose_manager(
     sync = SettingsSync(store, f"manager {name}", SettingsRecord.of_manager(settings, default_receivers(settings)))
     tasks = resources.waker.tasks
     services = [
-        tasks.wakes(sync, 0),
+        tasks.subscribe(sync, 0),
         *first,
-        tasks.wakes(MetricsRecorder(store), 0, standalone_sleep=16),
-        tasks.wakes(keyring, 0, standalone_sleep=2),
+        tasks.subscribe(MetricsRecorder(store), 0, standalone_sleep=16),
+        tasks.subscribe(keyring, 0, standalone_sleep=2),
         *([StoreWatchdog(store, settings, resources.clock)] if watchdog else []),
         *([traffic] if traffic else []),
         SystemCollector(metrics, store, resources.bus, resources.clock, traffic=traffic),
-        tasks.wakes(LogWriter(resources.bus.logs(name), store, name), 0),
-        tasks.wakes(
+        tasks.subscribe(LogWriter(resources.bus.logs(name), store, name), 0),
+        tasks.subscribe(
             Manager(MeteredQueue(resources.bus.status(name), metrics), store, name, resources.clock, gated=True), 0
         ),
         *cluster.pollers,

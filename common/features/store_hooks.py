@@ -19,7 +19,7 @@ from common.features.stage5.jobs.approval import waiting_text
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, written_limit
+from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
 from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 
@@ -45,7 +45,7 @@ NOTIFIES = ("linked", "1", "notifies")
 
 The caller appends the value of `notifies`, which is `default` or `workflow`.
 """
-KEYED = ("limits", "rates")
+FIELDS_WITH_LIMIT_NAMES = ("limits", "rates")
 """The fields whose keys are local to a project, and so are stored with the project as a prefix."""
 GATED = ("secrets", "secretFiles", "submits", ORIGIN)
 """A task with one of these fields must pass `secret_gate` when it starts."""
@@ -54,7 +54,7 @@ BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""
 
 
-def add_marks(submission: Submission, flat: list[str]) -> None:
+def add_feature_fields(submission: Submission, flat: list[str]) -> None:
     """Add the features' fields to `flat`, the alternating field names and values of a new task."""
     if submission.limits or submission.rates or submission.notify:
         # When the task leaves its agent, other tasks may start, or somebody is notified (scripts/lib/ending.lua).
@@ -70,7 +70,7 @@ def add_marks(submission: Submission, flat: list[str]) -> None:
         flat[:0] = encode_job(run)
 
 
-def default_marks(submission: Submission, *, notified: bool, of_success: bool) -> list[str]:
+def default_notification_fields(submission: Submission, *, notified: bool, of_success: bool) -> list[str]:
     """Return the fields and values with which a task outside of workflows reaches the default receivers."""
     if submission.notify:
         return []
@@ -84,7 +84,7 @@ def default_marks(submission: Submission, *, notified: bool, of_success: bool) -
     return marks
 
 
-def decode_state(fields: dict[str, str]) -> dict[str, Any]:
+def decode_feature_attributes(fields: dict[str, str]) -> dict[str, Any]:
     """Return the keyword arguments of Task that the features keep in this hash."""
     state: dict[str, Any] = {
         "wait_until": "",
@@ -117,8 +117,8 @@ def decode_state(fields: dict[str, str]) -> dict[str, Any]:
 
 
 @lru_cache(256)
-def decode_brief_state(values: tuple[str, ...]) -> dict[str, Any]:
-    """Like `decode_state`, for the values of BRIEF_STATE. The dict is cached, so don't change it."""
+def decode_trust_and_project(values: tuple[str, ...]) -> dict[str, Any]:
+    """Like `decode_feature_attributes`, for the values of BRIEF_STATE. The dict is cached, so don't change it."""
     fields = dict(zip(BRIEF_STATE, values, strict=True))
     return {"trust": Trust.of(fields), "project": fields["project"] or DEFAULT_PROJECT}
 

@@ -86,16 +86,25 @@ RENAMED_ARGUMENTS = {
         "MemoryBroker.__init__": {"hints": "listeners", "offices": "elections"},
     },
     "common.registries.periodic": {"PeriodicThread.join": {"within": "timeout"}},
+    "common.registries.presence": {
+        "RenewedRegistration.__init__": {
+            "pace": "renewal_interval",
+            "presence": "entry",
+            "slower": "lazy_renewal_factor",
+        }
+    },
     "common.registries.watching": {"PollingWatch.__init__": {"look_every": "poll_interval"}},
     "common.registries.zookeeper.client": {
         "Node.__new__": {"made": "creation_zxid", "owner": "session_id", "text": "data"},
         "Session.__new__": {"seconds": "timeout"},
         "ZooKeeperClient.__init__": {"back": "on_reconnect", "doubt": "on_disconnect", "seconds": "session_timeout"},
+        "ZooKeeperClient.create": {"text": "data"},
+        "ZooKeeperClient.replace": {"text": "data"},
         "ZooKeeperClient.session": {"within": "timeout"},
     },
     "common.registries.zookeeper.election": {
-        "Election.__init__": {"office": "election"},
-        "leader_of": {"office": "election"},
+        "Election.__init__": {"hint": "on_change", "link": "client", "office": "election"},
+        "leader_of": {"link": "client", "office": "election"},
     },
     "common.rpc.client": {"RpcClient.__init__": {"within": "timeout"}, "RpcClient.call": {"again": "repeatable"}},
     "common.rpc.connections": {
@@ -138,7 +147,7 @@ RENAMED_ARGUMENTS = {
     },
     "common.store.report": {
         "ReportOperations.log": {"by": "actor"},
-        "ReportOperations.report": {"by": "actor", "ends": "results"},
+        "ReportOperations.report": {"by": "actor", "ends": "results", "ungated": "start_is_unrecorded"},
     },
     "common.store.requeue": {
         "RequeueOperations.release_unstarted": {"by": "actor"},
@@ -169,14 +178,13 @@ RENAMED_ARGUMENTS = {
     "common.transports.kafka.topic_settings": {"correct_settings": {"largest": "max_message_bytes"}},
     "common.transports.redis.direct": {
         "DirectExecutor.__init__": {"keeps": "keeps_connections"},
-        "DirectExecutor.run": {"words": "command"},
+        "DirectExecutor.run": {"after": "preceded_by", "words": "command"},
         "run_alone": {"words": "command"},
     },
     "dts_tools.demo.engine.names": {"ScenarioNames.leader": {"office": "election"}},
     "simulation.machine": {"SimulatedFence.send_boot_id": {"boot": "boot_id"}},
     "simulation.rpc": {"FakeRpcConnection.call": {"within": "timeout"}},
     "stage1_mvp.__main__": {"compose": {"client": "connect_redis"}},
-    "stage1_mvp.agent.reporter": {"Reporter.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.command": {"run_agent": {"client": "connect_redis"}},
     "stage1_mvp.agent.control": {"CancelListener.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.inbox": {"TaskInbox.__init__": {"boot": "boot_id", "held": "in_flight"}},
@@ -187,11 +195,7 @@ RENAMED_ARGUMENTS = {
         "Outbox.wait_until_empty": {"seconds": "timeout"},
         "split_by_size": {"enough": "target_size", "size": "size_of"},
     },
-    "stage1_mvp.agent.safety.spooler": {"Spooler.__init__": {"runs": "running_attempts"}},
-    "stage1_mvp.agent.store_report": {
-        "log_report_outcomes": {"answers": "outcomes", "ends": "results"},
-        "stored_result_log_entries": {"answers": "store_outcomes", "ends": "results"},
-    },
+    "stage1_mvp.agent.reporter": {"Reporter.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.runner": {"TaskRunner.__init__": {"able": "ready", "runs": "running_attempts"}},
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempt.__init__": {"began": "started_at", "ended": "ended_at"},
@@ -221,6 +225,7 @@ RENAMED_ARGUMENTS = {
         },
     },
     "stage1_mvp.agent.safety.spool": {"Spool.__init__": {"boot": "boot_id"}, "Spool.append": {"ends": "results"}},
+    "stage1_mvp.agent.safety.spooler": {"Spooler.__init__": {"runs": "running_attempts"}},
     "stage1_mvp.agent.safety.work_directory": {
         "BootRecovery.__init__": {"workplace": "work_directory"},
         "WorkDirectory.__init__": {"boot": "boot_id"},
@@ -229,6 +234,10 @@ RENAMED_ARGUMENTS = {
     "stage1_mvp.agent.scans": {
         "DependencyScan.__init__": {"bell": "wait_for_wakeup", "by": "actor"},
         "RecoveryScan.__init__": {"boot": "boot_id", "inherited": "boot_recovery_done"},
+    },
+    "stage1_mvp.agent.store_report": {
+        "log_report_outcomes": {"answers": "outcomes", "ends": "results"},
+        "stored_result_log_entries": {"answers": "store_outcomes", "ends": "results"},
     },
     "stage1_mvp.agent.thread_pool": {
         "ThreadPool.__init__": {"refused": "on_start_failure"},
@@ -271,7 +280,7 @@ RENAMED_ARGUMENTS = {
     "stage2_zk.scheduler.placement": {
         "Placement.__init__": {"busy": "machine_load", "narrow": "add_required_labels", "usual": "default_strategy"}
     },
-    "stage2_zk.scheduler.prefetch": {"PrefetchCredits.update_limit": {"held": "in_flight"}},
+    "stage2_zk.scheduler.prefetch": {"PrefetchLimits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.lost_agents": {"LostAgentScan.__init__": {"settled": "without_pending_results"}},
     "stage2_zk.scheduler.scans.pinned": {"PinnedTaskScan.__init__": {"patience": "grace_period"}},
     "stage2_zk.scheduler.scans.rebalance": {

@@ -196,12 +196,11 @@ RENAMED_MEMBERS = {
     },
     "common.transports.kafka.internals": {"Consumer": {"in_touch": "is_connected"}},
     "common.transports.redis.failover": {"ReconnectOnFailover": {"leaves": "on_primary_lost"}},
-    "common.transports.redis.replication": {"ReplicatedClient": {"copied_within": "replication_timeout"}},
+    "common.transports.redis.replication": {
+        "ReplicatedClient": {"copied_within": "replication_timeout", "direct": "direct_executor"}
+    },
     "dts_tools.doctor.keyspace": {"KeyKind": {"OFFICE": "ELECTION"}},
     "simulation.rpc": {"FakeRpcConnection": {"ask": "call"}},
-    "stage1_mvp.agent.reporter": {
-        "Reporter": {"claim_follows": "piggybacking", "deliver": "report_results", "deliver_by": "piggyback_results"}
-    },
     "stage1_mvp.agent.outbox": {
         "Outbox": {
             "add": "add_results",
@@ -224,7 +223,9 @@ RENAMED_MEMBERS = {
             "workplace": "work_directory",
         }
     },
-    "stage1_mvp.agent.safety.spooler": {"Spooler": {"offer": "try_write_results", "write": "write_results"}},
+    "stage1_mvp.agent.reporter": {
+        "Reporter": {"claim_follows": "piggybacking", "deliver": "report_results", "deliver_by": "piggyback_results"}
+    },
     "stage1_mvp.agent.running_tasks": {
         "RunningAttempt": {"began": "started_at", "ended": "ended_at", "seconds": "elapsed_seconds"},
         "RunningAttempts": {
@@ -278,6 +279,7 @@ RENAMED_MEMBERS = {
             "unreported": "read_unreported_results",
         }
     },
+    "stage1_mvp.agent.safety.spooler": {"Spooler": {"offer": "try_write_results", "write": "write_results"}},
     "stage1_mvp.agent.safety.work_directory": {"WorkDirectory": {"clear": "clean_up_dead_boots", "leave": "unlock"}},
     "stage1_mvp.agent.thread_pool": {"ThreadPool": {"run": "submit", "wait_taken": "wait_until_started"}},
     "stage2_zk.agent.inbox": {
@@ -309,7 +311,7 @@ RENAMED_MEMBERS = {
         }
     },
     "stage2_zk.scheduler.prefetch": {
-        "PrefetchCredits": {"forget": "reset_rate", "gave": "record_assignment", "window": "update_limit"}
+        "PrefetchLimits": {"forget": "reset_rate", "gave": "record_assignment", "window": "update_limit"}
     },
     "stage3_kafka.agent.bus": {
         "BusReport": {"sent": "last_update_number"},

@@ -321,7 +321,7 @@ RENAMED = {
         "FEW": "MIN_BATCH_SIZE",
         "KEPT_DEAD_LETTERS": "MAX_DEAD_LETTERS",
         "LOOK_ANYHOW": "CHECK_AFTER_EMPTY_ACKS",
-        "SHORT_WAIT": "MAX_WAIT_WITHOUT_TAKEOVER",
+        "SHORT_WAIT": "SHORT_WAIT_TIMEOUT",
     },
     "common.process.environment": {
         "BESIDE": "NON_SETTINGS",
@@ -490,7 +490,9 @@ RENAMED = {
     "common.store.dependencies": {
         "ENDED": "DEPENDENCY_RESULTS_FIELD",
         "ended_of": "decode_dependency_results",
+        "limit_text": "describe_limit_wait",
         "marked_end": "mark_if_truncated",
+        "needs_text": "describe_dependency_wait",
         "text_of_ended": "encode_dependency_results",
     },
     "common.store.scans": {
@@ -1016,8 +1018,8 @@ RENAMED = {
     "stage1_mvp.agent.safety.init": {"PASSED_ON": "FORWARDED_SIGNALS", "leave_init_behind": "fork_from_init"},
     "stage1_mvp.agent.safety.lease": {"Holder": "LeaseHolder"},
     "stage1_mvp.agent.safety.spool": {"LONGEST": "MAX_FILE_BYTES", "STORED": "ALL_STORED_MARKER"},
-    "stage1_mvp.agent.safety.work_directory": {"Inherit": "BootRecovery", "Workplace": "WorkDirectory"},
     "stage1_mvp.agent.safety.spooler": {"EMPTIED_WITHIN": "EMPTY_OUTBOX_TIMEOUT", "TIDY_EVERY": "TRUNCATE_INTERVAL"},
+    "stage1_mvp.agent.safety.work_directory": {"Inherit": "BootRecovery", "Workplace": "WorkDirectory"},
     "stage1_mvp.agent.scans": {
         "Expire": "ExpiryScan",
         "Judge": "DependencyScan",
@@ -1073,12 +1075,13 @@ RENAMED = {
         "ASIDE": "INITIAL_BACKOFF",
         "ASIDE_AT_MOST": "MAX_BACKOFF",
         "Choices": "Placement",
-        "Credits": "PrefetchCredits",
+        "Credits": "PrefetchLimits",
         "FORGET": "stage2_zk.scheduler.prefetch:RATE_HALF_LIFE",
         "FULL": "stage2_zk.scheduler.explanations:FULL",
         "LARGEST": "stage2_zk.scheduler.prefetch:MAX_PREFETCH_LIMIT",
         "MAX_EXPLAINED": "MAX_EXPLAINED_TASKS",
         "Narrow": "AddRequiredLabels",
+        "PrefetchCredits": "PrefetchLimits",
         "SHORTEST": "stage2_zk.scheduler.prefetch:MIN_MEASUREMENT_INTERVAL",
         "SHOWN": "MAX_LISTED_AGENTS",
         "SHUT_EVERY": "CORDON_POLL_INTERVAL",
@@ -1164,7 +1167,7 @@ RENAMED = {
         "TAKE_WITHIN": "stage3_kafka.manager.batching:RECEIVE_TIMEOUT",
     },
     "stage3_kafka.scheduler.heartbeats": {
-        "ECHO_EVERY": "ECHO_INTERVAL",
+        "ECHO_EVERY": "TEST_HEARTBEAT_INTERVAL",
         "FRESH": "MAX_HEARTBEAT_AGE",
         "LISTEN": "RECEIVE_TIMEOUT",
         "Pulse": "HeartbeatReader",

@@ -29,15 +29,20 @@ class RenewedRegistration:
     """Keeps a member in the registry, by renewing its entry in a background thread."""
 
     def __init__(
-        self, member: str, presence: RegistryEntry, pace: Callable[[], float], clock: Clock, slower: float = 1.0
+        self,
+        member: str,
+        entry: RegistryEntry,
+        renewal_interval: Callable[[], float],
+        clock: Clock,
+        lazy_renewal_factor: float = 1.0,
     ) -> None:
         """The entry is renewed less often, by the given factor, until a caller asks how long it is valid."""
         self._member = member
-        self._entry = presence
-        self._renewal_interval = pace
-        self._lazy_renewal_factor = slower
+        self._entry = entry
+        self._renewal_interval = renewal_interval
+        self._lazy_renewal_factor = lazy_renewal_factor
         self._entry_valid_until = 0.0
-        self.loop = PeriodicThread(f"registration of {member}", self._step, presence.remove, clock)
+        self.loop = PeriodicThread(f"registration of {member}", self._step, entry.remove, clock)
 
     @property
     def proved_until(self) -> float:

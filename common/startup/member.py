@@ -42,7 +42,11 @@ class RegisteredProcess:
                 boot_id=resources.boot_id,
             )
             self._announcer.used = resources.used_features
-            services = [resources.waker.tasks.wakes(self._announcer, 0, standalone_sleep=8), resources.waker, *services]
+            services = [
+                resources.waker.tasks.subscribe(self._announcer, 0, standalone_sleep=8),
+                resources.waker,
+                *services,
+            ]
         self.resources = resources
         self.host = ServiceHost(services, resources.clock, resources.health)
 

@@ -27,11 +27,11 @@ HEAD_START_SECONDS = 0.1
 """For how many seconds the services that take work run alone after a sleep, so that the scans don't delay a run."""
 
 
-class Work:
+class WorkTracker:
     """One kind of work in the store, and the services that wait for it. Thread-safe.
 
     There is work while one of `keys` exists, around each time (ms) in the sorted sets `due_keys`, and after a change
-    of any of these or of `change_keys`. Only notifications report changes. Services are awake for `margin` seconds
+    of any of these or of `change_keys`. Only notifications report changes. Services are awake for `default_awake_seconds` seconds
     around such moments.
     """
 
@@ -39,15 +39,15 @@ class Work:
         self._waker = waker
         self.keys = [*keys]
         self.due_keys = [*due]
-        self.margin = margin
+        self.default_awake_seconds = margin
         self.change_keys: list[str] = []
         self._idle = False
         self.awake_until = 0.0
         self._lock = threading.Lock()
-        self.services: list[ref[Service]] = []
+        self.service_refs: list[ref[Service]] = []
         """Weak references, because each term of a leader has new services."""
 
-    def wakes(
+    def subscribe(
         self, service: Service, idle_sleep: float = MAX_IDLE_SLEEP, *, standalone_sleep: float = MAX_IDLE_SLEEP
     ) -> Service:
         """Let the service sleep for `idle_sleep` seconds at a time while there is no such work, and return it.
@@ -69,8 +69,8 @@ class Work:
             service.wakeup = service.wakeup or threading.Event()
             service.idle_rest = seconds_to_sleep
             with self._lock:
-                live_references = [reference for reference in self.services if reference()]
-                self.services = [*live_references, ref(service)]
+                live_references = [reference for reference in self.service_refs if reference()]
+                self.service_refs = [*live_references, ref(service)]
             self.wake(AWAKE_MARGIN)
         return service
 
@@ -88,7 +88,7 @@ class Work:
         Returns the services that were asleep. The caller must wake them.
         """
         with self._lock:
-            deadline = self._waker.clock.monotonic() + (seconds or self.margin)
+            deadline = self._waker.clock.monotonic() + (seconds or self.default_awake_seconds)
             self.awake_until = max(self.awake_until, deadline)
             if not self._idle:
                 return []
@@ -97,7 +97,7 @@ class Work:
 
     def _live_services(self) -> list[Service]:
         """Return the services that wait for this work, except those that have been garbage-collected."""
-        return [service for weak_reference in self.services if (service := weak_reference())]
+        return [service for weak_reference in self.service_refs if (service := weak_reference())]
 
     def mark_idle(self, checked_at: float) -> None:
         """Let the services sleep, because a check of the store at the time `checked_at` has found no work for them."""
@@ -121,15 +121,15 @@ class Waker(Service):
         self.interrupt = store.interrupt
         self.is_standalone = False
         """Whether this is a server that is alone with its own store. Set it before any service is added."""
-        self._works: list[Work] = []
+        self._works: list[WorkTracker] = []
         self.tasks = self.work(keys.pending, *sorted(map(keys.index, IN_PROGRESS)))
         """Tasks that are ready or with an agent."""
         self.schedules = self.work(keys.schedules_wakeup, due=[keys.schedules])
         """Apart from `tasks`, because a schedule is due again and again while one of its runs is queued."""
 
-    def work(self, *keys: str, due: Sequence[str] = (), margin: float = AWAKE_MARGIN) -> Work:
+    def work(self, *keys: str, due: Sequence[str] = (), margin: float = AWAKE_MARGIN) -> WorkTracker:
         """Return a new kind of work."""
-        work = Work(self, keys, due, margin)
+        work = WorkTracker(self, keys, due, margin)
         self._works.append(work)
         return work
 
@@ -172,7 +172,7 @@ class Waker(Service):
     def _poll_store(self) -> float:
         """Wake the services that have work, and let the others sleep. Returns the monotonic time of the next poll."""
         now = self.clock.monotonic()
-        works = [work for work in self._works if work.services]
+        works = [work for work in self._works if work.service_refs]
         to_check = [work for work in works if work.awake_until <= now]
         # Ask for notifications first, so that no change falls between the check and the wait.
         self.store.watch({key for work in to_check for key in work.watched_keys()})
@@ -185,7 +185,7 @@ class Waker(Service):
         due_in = self.store.seconds_until_due(due_keys)
         for work in to_check:
             next_due_in = min((due_in[key] for key in work.due_keys if key in due_in), default=math.inf)
-            seconds_to_sleep = next_due_in - work.margin
+            seconds_to_sleep = next_due_in - work.default_awake_seconds
             if has_any_work and self.store.any_exists(work_keys[work]):
                 work.wake(AWAKE_MARGIN)
             elif seconds_to_sleep <= 0:

@@ -16,7 +16,12 @@ from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpec
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
-from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, decode_dependency_results, limit_text, needs_text
+from common.store.dependencies import (
+    DEPENDENCY_RESULTS_FIELD,
+    decode_dependency_results,
+    describe_dependency_wait,
+    describe_limit_wait,
+)
 from common.store.progress import decode_stored_progress, relies_on_progress
 from common.store.stored_types import stored_type
 from common.text.formatting import compact_json
@@ -51,10 +56,10 @@ def encode_submission(submission: Submission) -> list[str]:
     if relies_on_progress(submission):
         flat += ["usesProgress", "1"]
     # Append the fields of optional features: the task's project, its job, and how far its submitter is trusted.
-    store_hooks.add_marks(submission, flat)
+    store_hooks.add_feature_fields(submission, flat)
     values = submission.__dict__
     # Two projects may give their concurrency limits or rate limits the same name, so the project becomes a prefix.
-    for name in store_hooks.KEYED:
+    for name in store_hooks.FIELDS_WITH_LIMIT_NAMES:
         if values[name]:
             prefixed = {store_hooks.stored_key(submission.project, key): value for key, value in values[name].items()}
             values = values | {name: prefixed}
@@ -133,7 +138,7 @@ def decode_task(fields: dict[str, str]) -> Task:
             get("tracestate", ""),
             progress=decode_stored_progress(fields) if "progress" in fields else None,
             # The attributes of optional features, like the task's project, job and secrets.
-            **store_hooks.decode_state(fields),
+            **store_hooks.decode_feature_attributes(fields),
         )
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         problems = _describe_invalid_fields(fields, error)
@@ -166,11 +171,11 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         dependency_id = fields["waitsFor"]
         # If runs must not overlap, this is the earlier run that has to end first.
         earlier_run = fields.get("behind", "")
-        return needs_text(dependency_id, fields.get("workflow", ""), behind=earlier_run)
+        return describe_dependency_wait(dependency_id, fields.get("workflow", ""), behind=earlier_run)
     if reason := store_hooks.waiting_reason(fields):
         return reason
     if "limitedBy" in fields:
-        return limit_text(fields["limitedBy"])
+        return describe_limit_wait(fields["limitedBy"])
     try:
         because = json.loads(fields["waiting"])["because"]
         return str(with_phrases(because, decode_phrases(fields.get("waitingIds"))))
@@ -196,7 +201,9 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
     """
     state = values[:_TRUST_AND_PROJECT_START]
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = state
-    trust_and_project = store_hooks.decode_brief_state(tuple(values[_TRUST_AND_PROJECT_START:_REQUIREMENTS_START]))
+    trust_and_project = store_hooks.decode_trust_and_project(
+        tuple(values[_TRUST_AND_PROJECT_START:_REQUIREMENTS_START])
+    )
     requirements = values[_REQUIREMENTS_START:]
     try:
         if not (created_at and updated_at):
@@ -285,9 +292,9 @@ def _decode_spec(fields: dict[str, str]) -> TaskSpec:
             attribute = _OPTIONAL_FIELDS[name].attribute
             values[attribute] = _DECODERS[name](text)
     # The names of concurrency limits and rate limits are stored with the project as a prefix, which users don't see.
-    for name in store_hooks.KEYED:
+    for name in store_hooks.FIELDS_WITH_LIMIT_NAMES:
         if values[name]:
-            values[name] = {store_hooks.written_limit(key): value for key, value in dict(values[name]).items()}
+            values[name] = {store_hooks.without_project_prefix(key): value for key, value in dict(values[name]).items()}
     # Don't validate the values again: `submit` has done that, and it would take longer than the rest of taking a task.
     return TaskSpec.trusted(values)
 

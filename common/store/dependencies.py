@@ -44,7 +44,7 @@ def decode_dependency_results(text: str) -> list[DependencyResult]:
     ]
 
 
-def needs_text(task_id: str, workflow_id: str, *, behind: str = "") -> str:
+def describe_dependency_wait(task_id: str, workflow_id: str, *, behind: str = "") -> str:
     """Return the reason to show for a task that waits for the task `task_id`.
 
     If `task_id` is empty, the task waits for the run `behind`, or else for a slot in its group.
@@ -56,6 +56,6 @@ def needs_text(task_id: str, workflow_id: str, *, behind: str = "") -> str:
     return phrase("needs", "needs {}", name_of(task_id, workflow_id))
 
 
-def limit_text(key: str) -> str:
+def describe_limit_wait(key: str) -> str:
     """Return the reason to show for a task that waits for a slot of the limit `key`."""
-    return phrase("limit", "waits for the limit {}", store_hooks.written_limit(key))
+    return phrase("limit", "waits for the limit {}", store_hooks.without_project_prefix(key))

@@ -57,11 +57,11 @@ def decode_entry(text: str | bytes) -> dict[str, Any]:
         placement = entry["why"]
         placement["because"] = decode_phrase([placement["because"], *entry.pop("whyId")])
         # Each candidate agent has a text like "3/4 busy 50%". To save space, that is stored without its message id.
-        placement["candidates"] = {agent: load_phrase(load) for agent, load in placement["candidates"].items()}
+        placement["candidates"] = {agent: translatable_load(load) for agent, load in placement["candidates"].items()}
     return entry
 
 
-def load_phrase(load: str) -> str:
+def translatable_load(load: str) -> str:
     """Return the load of an agent, like "3/4" or "3/4 busy 50%". The second form becomes a Phrase with an id."""
     tasks, *busy_words = load.split()
     if not busy_words:

@@ -27,15 +27,15 @@ class ReportOperations(BaseWriter):
     """Only the current attempt of a task can report; the scripts refuse all others."""
 
     def report(
-        self, results: Sequence[FinishedAttempt], actor: str, *, ungated: bool = False
+        self, results: Sequence[FinishedAttempt], actor: str, *, start_is_unrecorded: bool = False
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
-        Returns the answer and the new status for each attempt. `ungated` says that agents don't ask the store before
+        Returns the answer and the new status for each attempt. `start_is_unrecorded` says that agents don't ask the store before
         they start an attempt, so that a result also means that the attempt has started.
         """
         keys, args = self._encode_report_header()
-        items = (self._encode_result(finished, start_is_unrecorded=ungated) for finished in results)
+        items = (self._encode_result(finished, start_is_unrecorded=start_is_unrecorded) for finished in results)
         return decode_reports(self._call_in_batches("report", actor, keys, args, items))
 
     def log(self, chunks: Sequence[LogChunk], actor: str) -> list[Answer]:

@@ -150,5 +150,7 @@ class SubmitOperations(BaseWriter):
         # If the task does not say whom to notify when it ends, extra fields send that message to the default receiver.
         has_default_receiver = self._limits.notified
         notifies_of_success = self._limits.notified_of_success
-        fields += store_hooks.default_marks(submission, notified=has_default_receiver, of_success=notifies_of_success)
+        fields += store_hooks.default_notification_fields(
+            submission, notified=has_default_receiver, of_success=notifies_of_success
+        )
         return fields

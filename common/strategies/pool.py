@@ -183,7 +183,7 @@ class AgentPool:
         if len(self._views) > MAX_CACHED_VIEWS:
             oldest = next(iter(self._views))
             del self._views[oldest]
-        return view.own or view
+        return view.without_borrowed or view
 
     def chose(self, candidate: Candidate) -> None:
         """Record that this agent was chosen for a task, and so has one more in flight (`held`)."""
@@ -258,7 +258,7 @@ class CandidateView:
         self._by_id = {candidate.agent: candidate for candidate in self._fitting}
         self._available = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
         self._heaps.clear()
-        self.own: CandidateView | None = self._view_of_own_agents()
+        self.without_borrowed: CandidateView | None = self._view_of_own_agents()
         """Internal. This view without the agents that are borrowed from other projects; None if none is borrowed."""
 
     def _view_of_own_agents(self) -> "CandidateView | None":
@@ -278,8 +278,8 @@ class CandidateView:
         if self._by_id.get(candidate.agent) is not candidate:
             return
         # A second view has only the agents that the project does not borrow. Keep it up to date too.
-        if self.own is not None:
-            self.own.changed(candidate)
+        if self.without_borrowed is not None:
+            self.without_borrowed.changed(candidate)
         index = bisect_left(self._available, candidate.agent, key=_agent_id)
         is_listed = index < len(self._available) and self._available[index] is candidate
         if free_capacity(candidate, self._project) > 0:

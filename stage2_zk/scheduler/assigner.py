@@ -16,7 +16,7 @@ from common.domain.term import Term
 from common.process.failpoints import failpoint
 from common.process.logs import task_fields
 from common.process.service import Service
-from common.startup.waker import Work
+from common.startup.waker import WorkTracker
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.batching import NO_HOOKS, Batch, BatchHooks, BatchPacer, DispatchMarker
@@ -41,7 +41,7 @@ class Assigner(Service):
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
         on_assigned: Callable[[], None] = lambda: None,
-        activity: Work | None = None,
+        activity: WorkTracker | None = None,
         hooks: BatchHooks = NO_HOOKS,
         delays_dispatched_mark: bool = False,
     ) -> None:

@@ -10,7 +10,7 @@ from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.term import Term
 from common.process.service import INTERRUPTIBLE_WAIT
-from common.startup.waker import Work
+from common.startup.waker import WorkTracker
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.placement import Placement
 
@@ -37,9 +37,9 @@ MARK_DISPATCHED_DELAY = 0.3
 class BatchHooks:
     """The functions with which stage 5 tunes the batches. The defaults change nothing."""
 
-    start_capacity: Callable[[], int] = lambda: MAX_BATCH_SIZE
+    max_assignments: Callable[[], int] = lambda: MAX_BATCH_SIZE
     """Returns how many more tasks can start soon, if the free slots are not the only limit."""
-    delay: Callable[[Sequence[Task]], float] = lambda _: 0.0
+    pause_after_draining: Callable[[Sequence[Task]], float] = lambda _: 0.0
     """Gets the tasks that have emptied the queue. Returns the seconds to pause, so that the next batch is larger."""
     on_throttled: Callable[[], None] = lambda: None
     """Called when the store may have parked tasks because of a limit or a rate, instead of assigning them."""
@@ -63,7 +63,7 @@ class Batch:
     answers: list[Answer] = field(default_factory=list)
     """The store's answer to each assignment."""
     parked_count: int = 0
-    is_search_unfinished: bool = False
+    has_unsearched_tasks: bool = False
     """Whether the front of the queue is blocked, and a part of the queue was not searched for other tasks yet."""
 
     @property
@@ -80,7 +80,7 @@ class BatchPacer:
         placement: Placement,
         wait_for_wakeup: Callable[[float], bool],
         clock: Clock,
-        activity: Work | None,
+        activity: WorkTracker | None,
         hooks: BatchHooks,
     ) -> None:
         """Set up the state that decides when the queue of ready tasks is read next, and how many tasks are read.
@@ -171,7 +171,7 @@ class BatchPacer:
             return Batch(pause=SLOT_POLL_INTERVAL)
         self._next_read_at = now + FULL_AGENTS_READ_INTERVAL
         # A hook can limit how many tasks start at the same time in the whole cluster.
-        max_assignments = self._hooks.start_capacity()
+        max_assignments = self._hooks.max_assignments()
         if max_assignments < MIN_BATCH_SIZE:
             return Batch(pause=START_LIMIT_PAUSE)
         size = min(self._useful_batch_size(capacity), max_assignments)
@@ -191,11 +191,11 @@ class BatchPacer:
         if batch.is_whole_queue and all_assigned:
             self._assume_empty_until = batch.planned_at + EMPTY_QUEUE_POLL_INTERVAL
             # A hook can ask for a pause, in which more tasks gather for the next batch.
-            return self._hooks.delay(batch.tasks) if batch.tasks else 0
+            return self._hooks.pause_after_draining(batch.tasks) if batch.tasks else 0
         found_an_agent = len(batch.answers) > 0
         if not found_an_agent and not batch.parked_count:
             # All tasks of the batch still wait. Tasks further back in the queue may yet fit an agent that is free.
-            self._agents_are_full = not batch.is_search_unfinished
+            self._agents_are_full = not batch.has_unsearched_tasks
             return SLOT_POLL_INTERVAL
         if Answer.FENCED in batch.answers:
             # An agent's lease has ended. Give the list of live agents time to notice that.

@@ -22,7 +22,7 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import NOT_TRUSTED
 from common.features.upgrades.agents import fields_used, lacking_limit, lacks_only_uv
 from common.features.upgrades.versions import HTTP, SANDBOX
-from common.store.reasons import load_phrase
+from common.store.reasons import translatable_load
 from common.strategies.guard import StrategyFailed, placeholder_values
 from common.strategies.pool import (
     awaited_machine,
@@ -216,7 +216,7 @@ def _why_no_capacity(agent: Candidate, project: str) -> tuple[str, str]:
         return Phrase(f"are {agent.shut}", f"agents.{agent.shut}"), Phrase(agent.shut, f"agent.{agent.shut}")
     if project != agent.ownership.owner and agent.held < agent.slots:
         return FULL, phrase("machine.last-slot", "keeps its last free slot for its owner")
-    return FULL, phrase("agent.full", "full, {}", load_phrase(_format_load(agent)))
+    return FULL, phrase("agent.full", "full, {}", translatable_load(_format_load(agent)))
 
 
 def _encode_explanation(explanation: Mapping[str, Any], *translatable_texts: str) -> str:

@@ -1,4 +1,4 @@
-"""ForeignEpoch: raises the epochs, or logs what to do, if the store would refuse all leaders. Internal."""
+"""EpochConflictResolver: raises the epochs, or logs what to do, if the store would refuse all leaders. Internal."""
 
 import logging
 from contextlib import suppress
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("dts.scheduler")
 
 
-class ForeignEpoch(Service):
+class EpochConflictResolver(Service):
     """Runs instead of a leader's services, while the store has a larger epoch than the leader.
 
     An epoch is the number of a leader's term. After a change of the registry, or after ZooKeeper has lost its data,

@@ -22,7 +22,7 @@ from stage1_mvp.agent.intake import Intake, open_submission_queue
 from stage1_mvp.agent.scans import DependencyScan, ExpiryScan, PromotionScan, PurgeScan
 from stage2_zk.scheduler.assigner import Assigner
 from stage2_zk.scheduler.batching import NO_HOOKS, BatchHooks
-from stage2_zk.scheduler.foreign_epoch import ForeignEpoch
+from stage2_zk.scheduler.foreign_epoch import EpochConflictResolver
 from stage2_zk.scheduler.live_agents import LiveAgents
 from stage2_zk.scheduler.placement import AddRequiredLabels, Placement
 from stage2_zk.scheduler.scans.crash_loops import CrashLoopScan
@@ -96,7 +96,7 @@ class Leader:
 
     def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
         """Let a scan sleep while no task is ready or in flight, and return it. `idle_interval` is ignored."""
-        self.activity.wakes(scan)
+        self.activity.subscribe(scan)
         return scan
 
     def slow_when_idle(self, service: Service, idle_interval: float = 4.0) -> Service:
@@ -105,7 +105,7 @@ class Leader:
         An interval of 0 means no slowdown. A standalone server ignores the interval: its idle services sleep until a
         task arrives.
         """
-        self.activity.wakes(service, idle_interval)
+        self.activity.subscribe(service, idle_interval)
         return service
 
     def create_services(
@@ -116,7 +116,7 @@ class Leader:
         may_have_started: Callable[[Task], bool] = lambda _: False,
         without_pending_results: Callable[[Sequence[Task]], list[Task]] = list,
         *,
-        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
+        without_bus_delay: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> list[Service]:
         """Return the services of one term: the assigner, the intake, and the scans that repair and clean up.
 
@@ -133,10 +133,14 @@ class Leader:
             store, self.resources.registry, term, agents=agents, without_pending_results=without_pending_results
         )
         stuck_scan = StuckTaskScan(
-            store, self._dispatches, term, may_have_started=may_have_started, may_blame=may_blame
+            store, self._dispatches, term, may_have_started=may_have_started, without_bus_delay=without_bus_delay
         )
         overdue_scan = OverdueTaskScan(
-            store, term, grace=self.resources.settings.grace, server_delay=self._server_delay, may_blame=may_blame
+            store,
+            term,
+            grace=self.resources.settings.grace,
+            server_delay=self._server_delay,
+            without_bus_delay=without_bus_delay,
         )
         parked_scan = ParkedTaskScan(
             store,
@@ -151,17 +155,17 @@ class Leader:
         # between its steps; 0 means no extra sleep. A standalone server, a single process, uses `standalone_sleep`.
         return [
             self.slow_when_idle(RedisFailoverScan(self._leases, term), idle_interval=2),
-            self.activity.wakes(live_agents, idle_sleep=4, standalone_sleep=4),
-            self.activity.wakes(lost_agent_scan, standalone_sleep=8),
+            self.activity.subscribe(live_agents, idle_sleep=4, standalone_sleep=4),
+            self.activity.subscribe(lost_agent_scan, standalone_sleep=8),
             self.sleep_when_idle(stuck_scan),
-            self.activity.wakes(overdue_scan, standalone_sleep=8),
+            self.activity.subscribe(overdue_scan, standalone_sleep=8),
             self.slow_when_idle(CrashLoopScan(store, term, agents=agents, clock=clock), idle_interval=0),
-            self._unplaceable_work.wakes(parked_scan),
-            self._unplaceable_work.wakes(PinnedTaskScan(store, term, agents=agents, clock=clock)),
+            self._unplaceable_work.subscribe(parked_scan),
+            self._unplaceable_work.subscribe(PinnedTaskScan(store, term, agents=agents, clock=clock)),
             self.slow_when_idle(self._create_dependency_scan(term), idle_interval=0),
-            self._timed_work.wakes(due_scans, idle_sleep=4, standalone_sleep=8),
-            self.resources.waker.schedules.wakes(self._create_schedule_scan(term), idle_sleep=0),
-            self.activity.wakes(PurgeScan(store, term.leader), idle_sleep=0, standalone_sleep=16),
+            self._timed_work.subscribe(due_scans, idle_sleep=4, standalone_sleep=8),
+            self.resources.waker.schedules.subscribe(self._create_schedule_scan(term), idle_sleep=0),
+            self.activity.subscribe(PurgeScan(store, term.leader), idle_sleep=0, standalone_sleep=16),
             self.slow_when_idle(self._create_intake(term), idle_interval=0),
             self.slow_when_idle(assigner, idle_interval=0),
         ]
@@ -241,7 +245,7 @@ def scheduler_process(
 
     def services(term: Term) -> Sequence[Service]:
         """Return the services of a term, or only one that reports the conflict if the store has a foreign epoch."""
-        foreign_epoch = ForeignEpoch(store, term, resources.zookeeper)
+        foreign_epoch = EpochConflictResolver(store, term, resources.zookeeper)
         if foreign_epoch.has_conflict():
             return [foreign_epoch]
         return leader_services(term)

@@ -27,7 +27,7 @@ QUEUE_READ_INTERVAL_PER_TASK = 1e-5
 """Further seconds between those reads for each task in the queue, so that a long queue is read less often."""
 
 
-class Overtaking:
+class QueueLookahead:
     """Searches each project's part of the queue by itself, and only while one of its machines has capacity."""
 
     def __init__(self, store: TaskStore, placement: Placement, clock: Clock, parking: Parking | None = None) -> None:

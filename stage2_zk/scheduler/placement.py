@@ -30,7 +30,7 @@ from common.strategies.pool import (
 )
 from stage2_zk.scheduler.explanations import MAX_LISTED_AGENTS, explain_choice, explain_failure, explain_no_agent
 from stage2_zk.scheduler.live_agents import UNREADY
-from stage2_zk.scheduler.prefetch import PrefetchCredits
+from stage2_zk.scheduler.prefetch import PrefetchLimits
 from stage2_zk.scheduler.slot_watch import SlotWatch
 
 log = logging.getLogger("dts.assigner")
@@ -84,7 +84,7 @@ class Placement:
         self._strategies = guard_custom_strategies(strategies)
         self._default_strategy = default_strategy
         self._pool = AgentPool()
-        self._prefetch_limits = PrefetchCredits()
+        self._prefetch_limits = PrefetchLimits()
         # This cache is large, because thousands of tasks may each be pinned to a different agent.
         self._fitting_agents = lru_cache(10_000)(self._pool.fitting)
         self._agents_of_project = lru_cache(1000)(self._find_agents_of_project)

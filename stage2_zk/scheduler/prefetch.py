@@ -32,7 +32,7 @@ _Progress = tuple[float, int]
 """When an agent last finished a task or had none, and how many of its tasks have run longer than STALL_TIMEOUT."""
 
 
-class PrefetchCredits:
+class PrefetchLimits:
     """Measures how fast each agent finishes tasks, and computes how many tasks it may prefetch.
 
     An agent that finishes nothing prefetches no tasks. So few tasks are affected if an agent dies, and no task has

@@ -8,7 +8,7 @@ from common.domain.term import Term
 from common.store.assign import Deferral
 from common.store.tasks import TaskStore
 from stage2_zk.scheduler.batching import Batch
-from stage2_zk.scheduler.overtaking import Overtaking
+from stage2_zk.scheduler.overtaking import QueueLookahead
 from stage2_zk.scheduler.parking import Parking
 from stage2_zk.scheduler.placement import Placement
 
@@ -23,7 +23,7 @@ class ReadyQueue:
         self._placement = placement
         self.parking = Parking(store, term, placement)
         """Holds the tasks that no agent can take, outside the queue."""
-        self._lookahead = Overtaking(store, placement, clock, self.parking)
+        self._lookahead = QueueLookahead(store, placement, clock, self.parking)
         """Searches further back in the queue for tasks that can start."""
         self._stored_wait_reasons: dict[str, str] = {}
         """Why each task waits, by task id, as last written to the store."""
@@ -75,7 +75,7 @@ class ReadyQueue:
     def _find_later_tasks(self, batch: Batch) -> Sequence[Task]:
         """Return tasks from behind the batch that can start now, and note whether the queue has unsearched tasks."""
         later_tasks = self._lookahead.next_tasks(batch.tasks)
-        batch.is_search_unfinished = self._lookahead.is_searching
+        batch.has_unsearched_tasks = self._lookahead.is_searching
         assignments_so_far = len(batch.answers)
         return later_tasks[: batch.max_assignments - assignments_so_far]
 

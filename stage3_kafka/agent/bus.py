@@ -148,7 +148,7 @@ class BusReport:
 
     def started(self, attempts: Sequence[tuple[Task | Attempt, float]]) -> None:
         """Report that these attempts are running, each with the seconds since its start."""
-        with self._outage_tracker.sending("starts"):
+        with self._outage_tracker.record_outcome("starts"):
             self._send([[StartedAttempt(task, seconds)] for task, seconds in attempts])
         self._reported_running.update([(task.task_id, task.attempt) for task, _ in attempts])
 
@@ -164,7 +164,7 @@ class BusReport:
         """Send the results of finished attempts. Long output goes first, in messages of its own."""
         long_output, results = split_output(ends)
         # Record whether sending works. That also counts for starts, because unsent starts go with their results.
-        with self._outage_tracker.sending("results"), self._outage_tracker.sending("starts"):
+        with self._outage_tracker.record_outcome("results"), self._outage_tracker.record_outcome("starts"):
             self.logs(long_output)
             self._send([self._updates_for_result(finished) for finished in results])
         if results:

@@ -176,7 +176,7 @@ class HeartbeatSender(Service):
     def step(self) -> float:
         self._number += 1
         heartbeat = self._build_heartbeat(self._number)
-        with self._send_check.sending("heartbeats"):
+        with self._send_check.record_outcome("heartbeats"):
             self._bus.beat(heartbeat)
         now = self._clock.monotonic()
         # The interval is from start to start, however long the sending took.

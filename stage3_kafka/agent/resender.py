@@ -57,7 +57,7 @@ class Resender(Service):
         self._next_check_at = 0.0
         self._next_late_check_at = 0.0
         self._confirmed_update_number = 0
-        self.wakeup = sent.first_added
+        self.wakeup = sent.became_nonempty
 
     def step(self) -> float:
         now = self._clock.monotonic()

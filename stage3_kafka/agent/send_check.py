@@ -27,7 +27,7 @@ class SendCheck:
         self._outages: dict[str, _Outage] = {}
 
     @contextmanager
-    def sending(self, kind: str) -> Iterator[None]:
+    def record_outcome(self, kind: str) -> Iterator[None]:
         """Note whether the block fails. Only for messages that are sent again until the bus takes them."""
         began_at = self._clock.monotonic()
         try:

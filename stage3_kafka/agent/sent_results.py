@@ -47,7 +47,7 @@ class SentResults:
         self._files = [_SpoolFile(Spool(directory, f"{boot_id}.{name}")) for name in "ab"]
         """The older file, and the newer one."""
         self._closed = False
-        self.first_added = threading.Event()
+        self.became_nonempty = threading.Event()
 
     def add(self, results: Sequence[FinishedAttempt], update_number: int) -> None:
         """Keep sent results in memory and on disk, so that they can be sent again if the bus loses them.
@@ -57,7 +57,7 @@ class SentResults:
         now = self._clock.monotonic()
         with self._lock:
             if not self._results:
-                self.first_added.set()
+                self.became_nonempty.set()
             newer_file = self._files[-1]
             newer_file.spool.append(results)
             if self._closed:

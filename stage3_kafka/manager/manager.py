@@ -127,7 +127,7 @@ class Manager(Service):
         """Store the results of finished attempts, and count those that the store refuses."""
         # If agents start attempts without asking the store, a result may be the store's first news of the start.
         result_implies_start = not self._agents_ask_before_start
-        replies = self._store.report(results, self._actor, ungated=result_implies_start)
+        replies = self._store.report(results, self._actor, start_is_unrecorded=result_implies_start)
         self._count_refusals(refusal_counts, [finished.task for finished in results], [answer for answer, _ in replies])
         log_by_outcome(log, "applied", stored_result_log_entries(results, replies))
 

@@ -1,4 +1,4 @@
-"""BlameCheck: decides for all scans whether a missing report is the fault of the agent, or of the bus. Internal."""
+"""BusDelayCheck: decides for all scans whether a missing report is the fault of the agent, or of the bus. Internal."""
 
 import logging
 import threading
@@ -54,7 +54,7 @@ class _Probe:
     next_send_at: float = 0.0
 
 
-class BlameCheck(Service):
+class BusDelayCheck(Service):
     """Lets a scan act against an agent only after checking that the agent's reports can arrive.
 
     The check sends a marker: an empty update that takes the same way as the agent's reports. Once a task-manager has
@@ -85,7 +85,7 @@ class BlameCheck(Service):
         """The number of the last empty update."""
         self.wakeup: threading.Event = threading.Event()
 
-    def may_blame(self, suspects: Sequence[Suspect]) -> list[Suspect]:
+    def without_bus_delay(self, suspects: Sequence[Suspect]) -> list[Suspect]:
         """Return these late agents or tasks, without those whose lateness may be the message bus's fault.
 
         The bus is ruled out once several test messages have passed through the same queue as the agent's reports.
@@ -136,7 +136,7 @@ class BlameCheck(Service):
                 undecided.append(task)
             elif (task.task_id, task.attempt) not in beat.held:
                 without_pending.append(task)
-        return without_pending + self.may_blame(undecided)
+        return without_pending + self.without_bus_delay(undecided)
 
     def step(self) -> float:
         """Test whether the reports of late agents can arrive, by sending markers (empty updates) through their queue.

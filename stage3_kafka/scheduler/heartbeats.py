@@ -15,7 +15,7 @@ POLL_INTERVAL = 0.3
 """The pause after each step, in seconds."""
 MAX_HEARTBEAT_AGE = 5.0
 """How long a heartbeat is valid, in seconds."""
-ECHO_INTERVAL = 2.0
+TEST_HEARTBEAT_INTERVAL = 2.0
 """Seconds between two heartbeats that the reader sends to itself."""
 
 
@@ -123,7 +123,7 @@ class HeartbeatReader(Service):
 
     def _send_test_heartbeat(self, now: float) -> None:
         """Send a heartbeat to this reader itself. Its arrival shows that the bus delivers heartbeats."""
-        self._next_test_at = now + ECHO_INTERVAL
+        self._next_test_at = now + TEST_HEARTBEAT_INTERVAL
         self._test_number += 1
         self._bus.beat(_build_test_heartbeat(self._test_sender, self._test_boot_id, self._test_number))
 

@@ -5,7 +5,7 @@ from common.domain.term import Term
 from common.process.service import Service
 from stage2_zk.scheduler.leader import Leader
 from stage2_zk.scheduler.live_agents import LiveAgents
-from stage3_kafka.scheduler.blame import BlameCheck
+from stage3_kafka.scheduler.blame import BusDelayCheck
 from stage3_kafka.scheduler.heartbeats import HeartbeatReader
 from stage3_kafka.scheduler.scans.agent_queues import QueueJanitor, QueueWarmer
 from stage3_kafka.scheduler.scans.commands import CommandSender
@@ -30,12 +30,14 @@ def bus_services(
     clock = leader.resources.clock
     # The id differs in each term, so that the test messages of an earlier term are not counted.
     term_id = f"{resources.boot_id}-{term.epoch}"
-    delay_check = BlameCheck(resources.status_updates, store, heartbeats, term_id, clock)
+    delay_check = BusDelayCheck(resources.status_updates, store, heartbeats, term_id, clock)
     # Redis keeps only the newest heartbeat of each agent. In Kafka, heartbeats pile up, so they are read more often.
     heartbeat_idle_interval = 1.0 if resources.settings.kafka else 3.0
-    reconciliation = ReconciliationScan(store, sender, term, heartbeats, clock, may_blame=delay_check.may_blame)
+    reconciliation = ReconciliationScan(
+        store, sender, term, heartbeats, clock, without_bus_delay=delay_check.without_bus_delay
+    )
     silent_agents = SilentAgentScan(
-        store, term, heartbeats, agents=live.agents, clock=clock, may_blame=delay_check.may_blame
+        store, term, heartbeats, agents=live.agents, clock=clock, without_bus_delay=delay_check.without_bus_delay
     )
     return [
         *leader.create_services(
@@ -44,7 +46,7 @@ def bus_services(
             heartbeats.machine_load,
             heartbeats.may_have_started,
             delay_check.without_pending_results,
-            may_blame=delay_check.may_blame,
+            without_bus_delay=delay_check.without_bus_delay,
         ),
         delay_check,
         leader.slow_when_idle(heartbeats, heartbeat_idle_interval),

@@ -11,7 +11,7 @@ from common.strategies import pool
 from stage2_zk.scheduler import explanations
 from stage2_zk.scheduler.batching import FULL_AGENTS_READ_INTERVAL
 from stage2_zk.scheduler.placement import Placement
-from stage2_zk.scheduler.prefetch import PrefetchCredits
+from stage2_zk.scheduler.prefetch import PrefetchLimits
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 
@@ -132,7 +132,7 @@ def test_a_task_of_a_rollout_is_not_compared_with_each_agent(harness: LeaderHarn
 
 
 def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> None:
-    given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
+    given, agent = PrefetchLimits(), Candidate("agent-1", "b", 4)
     assert given.update_limit(agent, 0, now=100.0) == 0
     for tick in range(1, 20):
         for _ in range(20):
@@ -145,7 +145,7 @@ def test_only_an_agent_that_finishes_tasks_quickly_gets_some_in_advance() -> Non
 
 
 def test_one_short_task_gives_no_window_but_a_second_one_does() -> None:
-    given = PrefetchCredits()
+    given = PrefetchLimits()
     agent = Candidate("agent-1", "b", 4)
     assert given.update_limit(agent, 4, now=100.0) == 0
     assert given.update_limit(agent, 3, now=100.02) == 0
@@ -191,7 +191,7 @@ def test_a_leader_uses_the_number_of_held_tasks_in_the_store(harness: LeaderHarn
 
 
 def test_an_agent_that_stops_finishing_tasks_gets_no_more_in_advance_after_a_quarter_of_a_second() -> None:
-    given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
+    given, agent = PrefetchLimits(), Candidate("agent-1", "b", 4)
     for _ in range(8):
         given.record_assignment(agent)
     given.update_limit(agent, 8, now=100.0)
@@ -201,7 +201,7 @@ def test_an_agent_that_stops_finishing_tasks_gets_no_more_in_advance_after_a_qua
 
 
 def test_long_tasks_that_end_together_earn_no_tasks_in_advance() -> None:
-    given, agent = PrefetchCredits(), Candidate("agent-1", "b", 4)
+    given, agent = PrefetchLimits(), Candidate("agent-1", "b", 4)
     seen = [(100.0, 4), (108.0, 4), (108.02, 2), (108.04, 0)]
     assert [given.update_limit(agent, held, now) for now, held in seen] == [0, 0, 0, 0]
     for _ in range(4):

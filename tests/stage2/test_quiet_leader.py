@@ -37,7 +37,7 @@ def leader(redis_at: RedisServer, monkeypatch: pytest.MonkeyPatch, request: pyte
         monkeypatch.setattr("common.startup.waker.seconds_until_tick", lambda *_: 3600)
     create = Resources if request.param == "hints" else Rest().resources
     resources = create(Settings(), redis_at.client, "scheduler-1")
-    resources.waker.tasks.margin = 0.05
+    resources.waker.tasks.default_awake_seconds = 0.05
     Leases(resources.redis(), resources.keys).take("agent-1", "b", 600.0, {})
     resources.registry.register(AGENT_GROUP, "agent-1", {"boot": "b", "slots": 1, "types": ["SHELL"]})
     leader = Leader(resources, RecordingDispatch())

@@ -10,7 +10,7 @@ from common.process.service import Service
 from stage2_zk.scheduler.scans.lost_agents import LostAgentScan
 from stage2_zk.scheduler.scans.overdue import OverdueTaskScan
 from stage2_zk.scheduler.scans.stuck import StuckTaskScan
-from stage3_kafka.scheduler.blame import MARKER_RESEND_INTERVAL, PROBE_TTL, REQUIRED_ROUND_TRIPS, BlameCheck
+from stage3_kafka.scheduler.blame import MARKER_RESEND_INTERVAL, PROBE_TTL, REQUIRED_ROUND_TRIPS, BusDelayCheck
 from stage3_kafka.scheduler.scans.reconciliation import ReconciliationScan
 from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 from tests.stage2.test_scans import gone
@@ -27,7 +27,7 @@ class StoppedAgent(ManagerHarness):
         self.tell(end(own(self.tasks[0])))
         gone(harness)
         harness.look()
-        self.reports = BlameCheck(self.queue, self.store, harness.heartbeat_reader, "term-1", harness.clock)
+        self.reports = BusDelayCheck(self.queue, self.store, harness.heartbeat_reader, "term-1", harness.clock)
         self._scan = LostAgentScan(
             self.store,
             harness.registry,
@@ -72,7 +72,7 @@ def test_an_earlier_marker_proves_nothing(stopped: StoppedAgent, harness: BusLea
     stopped.reports.step()
     assert stopped.reports.without_pending_results(tasks) == tasks
     assert (
-        BlameCheck(
+        BusDelayCheck(
             stopped.queue, stopped.store, harness.heartbeat_reader, "term-2", harness.clock
         ).without_pending_results(tasks)
         == []
@@ -99,20 +99,25 @@ def test_the_next_boot_may_still_have_a_result(stopped: StoppedAgent, harness: B
     assert stopped.scan() == [Status.SUCCESS, Status.PENDING]
 
 
-def suspecting(name: str, harness: BusLeaderHarness, check: BlameCheck) -> tuple[Service, Callable[[], bool]]:
+def suspecting(name: str, harness: BusLeaderHarness, check: BusDelayCheck) -> tuple[Service, Callable[[], bool]]:
     """Return a scan that has a reason to act against agent-1, and a function that says whether it has acted."""
     tasks = harness.given(running=name != "stuck")
     store = harness.store
     term = harness.term
-    ask = check.may_blame
+    ask = check.without_bus_delay
     scans = {
-        "overdue": OverdueTaskScan(store, term, grace=0, margin=-1e6, may_blame=ask),
-        "stuck": StuckTaskScan(store, harness.told, term, requeue_after=-1, may_blame=ask),
+        "overdue": OverdueTaskScan(store, term, grace=0, margin=-1e6, without_bus_delay=ask),
+        "stuck": StuckTaskScan(store, harness.told, term, requeue_after=-1, without_bus_delay=ask),
         "missing": ReconciliationScan(
-            store, harness.told, term, harness.heartbeat_reader, harness.clock, may_blame=ask
+            store, harness.told, term, harness.heartbeat_reader, harness.clock, without_bus_delay=ask
         ),
         "silent": SilentAgentScan(
-            store, term, harness.heartbeat_reader, agents=harness.live.agents, clock=harness.clock, may_blame=ask
+            store,
+            term,
+            harness.heartbeat_reader,
+            agents=harness.live.agents,
+            clock=harness.clock,
+            without_bus_delay=ask,
         ),
     }
     return scans[
@@ -133,7 +138,7 @@ def test_a_scan_acts_only_when_the_bus_has_worked_for_a_while(
     harness: BusLeaderHarness, name: str, broken: str
 ) -> None:
     bus = ManagerHarness(harness)
-    check = BlameCheck(bus.queue, harness.store, harness.heartbeat_reader, "term-1", harness.clock)
+    check = BusDelayCheck(bus.queue, harness.store, harness.heartbeat_reader, "term-1", harness.clock)
     scan, has_acted = suspecting(name, harness, check)
 
     def run(rounds: int, without: str = "") -> None:

@@ -17,7 +17,7 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
 from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
-from common.store.dependencies import limit_text, needs_text
+from common.store.dependencies import describe_dependency_wait, describe_limit_wait
 from common.store.keys import Keys
 from common.store.reasons import decode_wait_reason
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
@@ -189,13 +189,13 @@ class WaitingReader(AgentReader):
         if held and (hold := self.hold()):
             return _decision({"because": hold.reason, "hold": hold.since})
         if need:
-            return _decision({"because": needs_text(str(need), str(workflow or "")), "needs": need})
+            return _decision({"because": describe_dependency_wait(str(need), str(workflow or "")), "needs": need})
         if projects and is_ready and (quota := self.running_quota(project or DEFAULT_PROJECT)):
             return _decision({"because": quota})
         if rates and (need == "" or items) and (because := self._rate_of_items(task_id, items)):
             return _decision({"because": because})
         if need == "":
-            return _decision({"because": needs_text("", "", behind=behind or "")})
+            return _decision({"because": describe_dependency_wait("", "", behind=behind or "")})
         if key:
             return _decision(self._limited_by(str(key)))
         if phase in (VALUES, OPEN) and not word:
@@ -228,7 +228,7 @@ class WaitingReader(AgentReader):
         with redis_errors():
             held = sorted(map(str, self._redis.smembers(self.keys.limit(key))))
         others = f" and {len(held) - 10} more" if len(held) > 10 else ""
-        return {"because": limit_text(key), "heldBy": ", ".join(held[:10]) + others}
+        return {"because": describe_limit_wait(key), "heldBy": ", ".join(held[:10]) + others}
 
 
 def _delay(due: float | None, *, has_run: bool) -> str:

@@ -10,7 +10,7 @@ from redis import Redis
 from common.domain.batches import batches
 from common.features.stage5.rates import Rate
 from common.features.stage5.run_warnings import two_rates
-from common.features.stage5.teams.projects import written_limit
+from common.features.stage5.teams.projects import without_project_prefix
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.keys import Keys
 from common.store.scripts import STAGE5_SCRIPTS, Scripts
@@ -61,7 +61,7 @@ def rate_of_line(line: str) -> str:
     if not line.startswith("rates:"):
         return ""
     rate, _, key = line.removeprefix("rates:").partition(":")
-    return f"{written_limit(key)} ({rate})"
+    return f"{without_project_prefix(key)} ({rate})"
 
 
 def rate_reasons(redis: Redis, keys: Keys, task_ids: Sequence[str]) -> list[str]:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any
 
 from common.domain.task_limits import MOST_WARNINGS
-from common.features.stage5.teams.projects import written_limit
+from common.features.stage5.teams.projects import without_project_prefix
 from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_attempt_warning
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
@@ -138,7 +138,7 @@ def two_rates(key: str, slower: str, faster: str) -> Phrase:
         "the key {} has two rates, {} and {}. Each start restarts the wait of the slower tasks, "
         "so they may never start; give the key the same rate everywhere"
     )
-    return phrase("run-warning.two-rates", english, written_limit(key), slower, faster)
+    return phrase("run-warning.two-rates", english, without_project_prefix(key), slower, faster)
 
 
 def without_advice(message: str) -> str:

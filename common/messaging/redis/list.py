@@ -34,7 +34,7 @@ BATCH_GROWTH_FACTOR = 4
 """After a full batch, the next request asks for so many times more messages."""
 CHECK_AFTER_EMPTY_ACKS = 8
 """If there is nothing to acknowledge so many times in a row, check whether the server has taken messages."""
-MAX_WAIT_WITHOUT_TAKEOVER = 0.5
+SHORT_WAIT_TIMEOUT = 0.5
 """A wait of so many seconds ends before another process can replace this reader."""
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
@@ -185,7 +185,7 @@ class RedisListQueue(Generic[T]):
             return False
         with redis_errors():
             moved = self._blocking.move(self._name, self._moving_key, min(timeout, LONGEST_BLOCK))
-            if moved is None and timeout > MAX_WAIT_WITHOUT_TAKEOVER:
+            if moved is None and timeout > SHORT_WAIT_TIMEOUT:
                 # This process may have replaced a frozen one, whose blocking command is still open in Redis. That
                 # command may have moved a message to the same list meanwhile.
                 return bool(self._redis.exists(self._moving_key))

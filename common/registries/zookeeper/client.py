@@ -87,7 +87,7 @@ class ZooKeeperClient:
         self._connected.wait(timeout)
         client_id = self.zk.client_id
         if client_id is None:
-            why = f" ({self.zk.why})" if self.zk.why else ""
+            why = f" ({self.zk.connect_error})" if self.zk.connect_error else ""
             raise Unavailable(f"ZooKeeper is away: no connection to {self.address}{why}")
         return Session(client_id[0], self.zk.granted)
 
@@ -121,12 +121,12 @@ class ZooKeeperClient:
             except NoNodeError:
                 self._ensure_path(path)
 
-    def create(self, path: str, text: bytes, *, sequence: bool = False) -> None:
+    def create(self, path: str, data: bytes, *, sequence: bool = False) -> None:
         """Create an ephemeral node and its missing parents. Raises NodeExistsError."""
         self.before_create()
         while True:
             try:
-                self._await_reply(self.zk.create_async(path, text, ephemeral=True, sequence=sequence))
+                self._await_reply(self.zk.create_async(path, data, ephemeral=True, sequence=sequence))
                 return
             except NoNodeError:
                 self._ensure_path(path.rpartition("/")[0] or "/")
@@ -150,17 +150,17 @@ class ZooKeeperClient:
                 self._ensure_above_chroot(path.rpartition("/")[0])
                 self._await_reply(self.zk.create_outside(path))
 
-    def replace(self, path: str, text: bytes) -> None:
+    def replace(self, path: str, data: bytes) -> None:
         """Replace a node by an ephemeral one, in one transaction. Raises NoNodeError if it does not exist."""
         self.before_create()
         transaction = self.zk.transaction()
         transaction.delete(path)
-        transaction.create(path, text, ephemeral=True)
+        transaction.create(path, data, ephemeral=True)
         failed = [result for result in self._await_reply(transaction.commit_async()) if isinstance(result, Exception)]
         if any(isinstance(error, NotEmptyError) for error in failed):
             for child in self.children(path):
                 self.delete(f"{path}/{child}")
-            return self.replace(path, text)
+            return self.replace(path, data)
         with zookeeper_errors():
             for error in failed:
                 # The other errors only say that their operations were rolled back too.
@@ -168,10 +168,10 @@ class ZooKeeperClient:
                     raise error
         return None
 
-    def write(self, path: str, text: bytes) -> None:
+    def write(self, path: str, data: bytes) -> None:
         """Change the data of a node, if it exists."""
         with suppress(NoNodeError):
-            self._await_reply(self.zk.set_async(path, text))
+            self._await_reply(self.zk.set_async(path, data))
 
     def delete(self, path: str) -> None:
         """Delete a node and its children, if it exists."""

@@ -77,9 +77,9 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         try:
             read_ms, write_ms = super()._connect(host, address, port)
         except (ConnectionDropped, KazooTimeoutError) as error:
-            self.client.why = str(error).removeprefix("socket connection error: ")
+            self.client.connect_error = str(error).removeprefix("socket connection error: ")
             raise
-        self.client.why = ""
+        self.client.connect_error = ""
         self.handler.reply_timeout = self._reply_timeout()
         ping_interval_ms = 1000 * self._reply_timeout()
         # kazoo pings when half of its read timeout has passed, so that timeout must be twice our ping interval.
@@ -180,7 +180,7 @@ class Kazoo(KazooClient):  # type: ignore[misc]
     """A client that reconnects for ever."""
 
     granted = 0.0
-    why = ""
+    connect_error = ""
 
     def __init__(self, hosts: str, seconds: float, access: Mapping[str, Any]) -> None:
         retry_for_ever = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": min(1.0, seconds / 6)}

@@ -23,13 +23,13 @@ class Election:
     """A candidate's node."""
 
     def __init__(
-        self, link: ZooKeeperClient, election: str, candidate: str, hint: Callable[[], None], clock: Clock
+        self, client: ZooKeeperClient, election: str, candidate: str, on_change: Callable[[], None], clock: Clock
     ) -> None:
-        self._client = link
+        self._client = client
         self._clock = clock
         self._election = election
         self._candidate = candidate
-        self._watch = lambda _event: hint()
+        self._watch = lambda _event: on_change()
         self._choose_new_prefix()
 
     def try_to_lead(self) -> Leadership | None:
@@ -64,39 +64,43 @@ class Election:
         self._path_prefix = f"/{self._election}/election/{self._candidate}-{unique_token()}-"
 
 
-def leader_of(link: ZooKeeperClient, election: str) -> tuple[str, int] | None:
+def leader_of(client: ZooKeeperClient, election: str) -> tuple[str, int] | None:
     """Return the first candidate and its epoch."""
-    first = next(iter(election_nodes(link, election).values()), None)
-    return (first.data.decode(errors="replace"), _epoch_of(link, election, first)) if first else None
+    first = next(iter(election_nodes(client, election).values()), None)
+    return (first.data.decode(errors="replace"), _epoch_of(client, election, first)) if first else None
 
 
-def raise_epochs(link: ZooKeeperClient, election: str, above: int) -> None:
+def raise_epochs(client: ZooKeeperClient, election: str, above: int) -> None:
     """Make the epochs of all later terms larger than `above`, unless they are already. Internal."""
-    leader = leader_of(link, election)
+    leader = leader_of(client, election)
     if leader and leader[1] < above:
-        link.write(f"/{election}/election", str(above).encode())
+        client.write(f"/{election}/election", str(above).encode())
 
 
-def _epoch_of(link: ZooKeeperClient, election: str, candidate: Node) -> int:
+def _epoch_of(client: ZooKeeperClient, election: str, candidate: Node) -> int:
     """Return a candidate's epoch: the id of the transaction that created its node, plus an offset.
 
     The offset is normally 0. A ZooKeeper that has lost its data numbers its transactions from the start again.
     An offset is then stored in the election's parent node, so that new epochs are still larger than old ones.
     """
-    (parent,) = link.read_many([f"/{election}/election"])
+    (parent,) = client.read_many([f"/{election}/election"])
     offset = int(parent.data) if parent and _EPOCH_OFFSET.fullmatch(parent.data) else 0
     return offset + candidate.creation_zxid
 
 
-def election_nodes(link: ZooKeeperClient, election: str) -> dict[str, Node]:
+def election_nodes(client: ZooKeeperClient, election: str) -> dict[str, Node]:
     """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
-    paths = _candidate_paths(link, election)
-    nodes = zip(paths, link.read_many(paths), strict=True)
+    paths = _candidate_paths(client, election)
+    nodes = zip(paths, client.read_many(paths), strict=True)
     return {path.rpartition("/")[2]: node for path, node in nodes if node and node.session_id}
 
 
-def _candidate_paths(link: ZooKeeperClient, election: str, watch: Callable[[object], None] | None = None) -> list[str]:
+def _candidate_paths(
+    client: ZooKeeperClient, election: str, watch: Callable[[object], None] | None = None
+) -> list[str]:
     """Return the paths of the candidates' nodes in order."""
     parent = f"/{election}/election"
-    numbered = [(number[1], name) for name in link.children(parent, watch) if (number := _SEQUENCE_NUMBER.search(name))]
+    numbered = [
+        (number[1], name) for name in client.children(parent, watch) if (number := _SEQUENCE_NUMBER.search(name))
+    ]
     return [f"{parent}/{name}" for _, name in sorted(numbered)]

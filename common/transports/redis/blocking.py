@@ -30,7 +30,7 @@ class Interruption:
                 socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
     @contextmanager
-    def applied_to(self, connection: Any) -> Iterator[None]:
+    def allow_interrupting(self, connection: Any) -> Iterator[None]:
         """Let other threads interrupt reads on this connection in a `with` block, which then ends without an error."""
         with self._lock:
             self._connection = connection
@@ -73,4 +73,4 @@ class BlockingCommands:
 
     def _run_interruptibly(self, interruption: Interruption, *command: Any) -> Any:
         """Run a blocking command, and return its reply. Returns None if another thread calls `interruption`."""
-        return self._redis.execute_command(*command, within=interruption.applied_to)  # type: ignore[no-untyped-call]
+        return self._redis.execute_command(*command, within=interruption.allow_interrupting)  # type: ignore[no-untyped-call]

@@ -31,14 +31,14 @@ class DirectExecutor:
         return getattr(self._pool, name)
 
     def run(
-        self, command: Sequence[Any], after: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
+        self, command: Sequence[Any], preceded_by: Sequence[Any] = (), meanwhile: Callable[[], object] | None = None
     ) -> Any:
         """Send a command, and return its reply. Raises what redis-py raises.
 
-        `after` is a blocking command that is sent first, in the same round trip. The server runs `command` as soon as
+        `preceded_by` is a blocking command that is sent first, in the same round trip. The server runs `command` as soon as
         that is done, whatever its reply. `meanwhile` is called while the server works, and again after a retry.
         """
-        commands = [after, command] if after else [command]
+        commands = [preceded_by, command] if preceded_by else [command]
         replies = self.run_all(commands, meanwhile)
         # If both commands have failed, raise the error of `command`, which is the last.
         for reply in reversed(replies):

@@ -89,7 +89,7 @@ class KeyWatch:
 
         A Redis or socket error is not raised: the connection is closed, and is not opened again for a while.
         """
-        with self._interruption.applied_to(self._tracking_connection):
+        with self._interruption.allow_interrupting(self._tracking_connection):
             try:
                 yield
             except (RedisError, OSError) as error:

@@ -63,7 +63,7 @@ class ReplicatedClient(Redis):
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self.direct = DirectExecutor(self.connection_pool)
+        self.direct_executor = DirectExecutor(self.connection_pool)
 
     def execute_command(
         self,
@@ -84,7 +84,7 @@ class ReplicatedClient(Redis):
         # The option `keys` is only for redis-py's cache, which is not used.
         needs_no_conversion = name in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"})
         if needs_no_conversion and not self.connection:
-            return self.direct.run(args, after, meanwhile)
+            return self.direct_executor.run(args, after, meanwhile)
         if after:
             super().execute_command(*after)  # type: ignore[no-untyped-call]
         must_wait_for_replicas = self.copies and len(args) > 1 and str(name).upper() in WRITE_COMMANDS
@@ -97,7 +97,7 @@ class ReplicatedClient(Redis):
 
     def _run_in_context(self, command: Sequence[Any], context: Callable[[Any], AbstractContextManager[None]]) -> Any:
         """Run a command once, inside `with context(connection)`. Returns None if the context swallows an error."""
-        with self.direct.connection() as connection, context(connection):
+        with self.direct_executor.connection() as connection, context(connection):
             connection.send_command(*command)
             return connection.read_response()
         return None  # type: ignore[unreachable]
@@ -105,7 +105,7 @@ class ReplicatedClient(Redis):
     def _run_directly_and_convert(self, command: Sequence[Any], options: dict[str, Any]) -> Any:
         """Run a command without redis-py's overhead, and convert its reply as redis-py would."""
         options.pop("keys", None)
-        reply = self.direct.run(command)
+        reply = self.direct_executor.run(command)
         convert = self.response_callbacks.get(command[0])  # type: ignore[no-untyped-call]
         return convert(reply, **options) if convert else reply
 
@@ -113,17 +113,17 @@ class ReplicatedClient(Redis):
         """Return a pipeline that borrows its connection from our own cache of idle connections."""
         pipe = super().pipeline(transaction, shard_hint)
         # The executor has that cache and acts as a pool. Borrowing from redis-py's pool costs as much as a command.
-        pipe.connection_pool = self.direct  # type: ignore[assignment]
+        pipe.connection_pool = self.direct_executor  # type: ignore[assignment]
         return pipe
 
     @cached_property
     def in_cluster(self) -> bool:
         """Whether the server is a node of a Redis Cluster. The first use asks it."""
-        return "cluster_enabled:1" in str(self.direct.run(("INFO", "cluster")))
+        return "cluster_enabled:1" in str(self.direct_executor.run(("INFO", "cluster")))
 
     def execute_all(self, commands: Sequence[Sequence[Any]]) -> list[Any]:
         """Run commands in one round trip, like a pipeline that converts no replies. See DirectExecutor.run_all."""
-        return self.direct.run_all(commands)
+        return self.direct_executor.run_all(commands)
 
 
 def split_replicas_option(url: str) -> tuple[str, int]:
@@ -207,7 +207,7 @@ def _wait_as_primary_says(client: ReplicatedClient, pipe: Any) -> tuple[list[Any
 
     That number is read after the change, so a new value applies to all clients from the same moment on.
     """
-    with client.direct.connection() as connection:
+    with client.direct_executor.connection() as connection:
         # WAIT must follow on the same connection.
         pipe.connection_pool = SimpleNamespace(get_connection=lambda: connection, release=lambda _: None)
         epoch = getattr(connection, "epoch", 0)

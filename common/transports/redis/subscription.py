@@ -34,7 +34,7 @@ class Subscription:
         with redis_errors():
             if is_check or not self._pubsub.subscribed:
                 self._pubsub.subscribe(self._channel)
-            with self.interrupt.applied_to(getattr(self._pubsub, "connection", None)):
+            with self.interrupt.allow_interrupting(getattr(self._pubsub, "connection", None)):
                 message = self._pubsub.get_message(timeout=ANSWER_WITHIN if is_check else seconds)
         if message:
             self._check_at = self._clock.monotonic() + CHECK_AFTER

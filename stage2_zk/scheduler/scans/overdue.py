@@ -41,7 +41,7 @@ class OverdueTaskScan(Service):
         grace: float,
         margin: float = EVICTION_MARGIN,
         server_delay: Callable[[], float] = lambda: 0.0,
-        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
+        without_bus_delay: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
         """Set up a scan that evicts an agent if its task runs `grace + margin` seconds past its time limit.
 
@@ -52,7 +52,7 @@ class OverdueTaskScan(Service):
         """
         self._store = store
         self._term = term
-        self._without_bus_delay = may_blame
+        self._without_bus_delay = without_bus_delay
         self._allowed_overrun = grace + margin
         self._server_delay = server_delay
         self._deadline_by_attempt: dict[tuple[str, float], float] = {}

@@ -19,7 +19,7 @@ from common.store.tasks import TaskStore
 log = logging.getLogger("dts.schedules")
 
 
-class Rewinder:
+class ClockJumpCorrector:
     """Rewinds schedules whose last time is in the future.
 
     A schedule's last time is the scheduled time up to which everything is handled. If that is in the future, the
@@ -37,7 +37,7 @@ class Rewinder:
         self._unchecked_ids: list[str] = []
         """The schedules that remain to be checked for being ahead of the clock."""
 
-    def step(self, now: float) -> bool:
+    def rewind_next_batch(self, now: float) -> bool:
         """Set back the next batch of schedules that are ahead of the clock. Returns whether to call again at once.
 
         Each schedule stores up to which time it has run. After the clock was set back, that time may be later than

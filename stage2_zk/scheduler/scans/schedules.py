@@ -17,7 +17,7 @@ from common.process.logs import task_fields
 from common.process.service import INTERRUPTIBLE_WAIT, Service
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from stage2_zk.scheduler.scans.rewind import Rewinder
+from stage2_zk.scheduler.scans.rewind import ClockJumpCorrector
 
 log = logging.getLogger("dts.schedules")
 
@@ -60,7 +60,7 @@ class ScheduleScan(Service):
         self._ids_to_recompute: list[str] | None = None
         """Schedules whose next time has to be computed again; None before the first check."""
         self._next_recompute_at = 0.0
-        self._clock_jump_corrector = Rewinder(store, term)
+        self._clock_jump_corrector = ClockJumpCorrector(store, term)
 
     def step(self) -> float:
         """Start the runs of the schedules that are due. If none is due, wait for the next one."""
@@ -86,7 +86,9 @@ class ScheduleScan(Service):
 
         Returns whether a correction was made or is still in progress.
         """
-        return self._clock_jump_corrector.step(now) or self._clock_jump_corrector.undo_rewinds(due_schedules, now)
+        return self._clock_jump_corrector.rewind_next_batch(now) or self._clock_jump_corrector.undo_rewinds(
+            due_schedules, now
+        )
 
     def _wait_until_due(self, now: float, next_due_at: float | None) -> float:
         """Block until a schedule changes or is almost due. Returns how many seconds the caller sleeps afterwards."""

@@ -47,7 +47,7 @@ class StuckTaskScan(Service):
         resend_after: float = RESEND_AFTER,
         requeue_after: float = REQUEUE_AFTER,
         may_have_started: Callable[[Task], bool] = lambda _: False,
-        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
+        without_bus_delay: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
         """Set after how many seconds a task that its agent has not started is sent again, and is requeued.
 
@@ -57,7 +57,7 @@ class StuckTaskScan(Service):
         self._store = store
         self._dispatches = dispatches
         self._term = term
-        self._without_bus_delay = may_blame
+        self._without_bus_delay = without_bus_delay
         self._resend_after = resend_after
         self._requeue_after = requeue_after
         self._may_have_started = may_have_started

@@ -73,7 +73,7 @@ class ReconciliationScan(Service):
         heartbeats: HeartbeatReader,
         clock: Clock,
         *,
-        may_blame: Callable[[Sequence[Task]], list[Task]] = list,
+        without_bus_delay: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
         """Set up a scan that compares the tasks that the store lists for each agent with those in its heartbeats.
 
@@ -82,7 +82,7 @@ class ReconciliationScan(Service):
         self._store = store
         self._dispatches = dispatches
         self._term = term
-        self._without_bus_delay = may_blame
+        self._without_bus_delay = without_bus_delay
         self._heartbeats = heartbeats
         self._clock = clock
         self._missing: dict[_MissingTask, _FirstSeen] = {}

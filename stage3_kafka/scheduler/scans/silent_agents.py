@@ -34,7 +34,7 @@ class SilentAgentScan(Service):
         *,
         agents: Callable[[], Sequence[Candidate]],
         clock: Clock,
-        may_blame: Callable[[Sequence[Candidate]], list[Candidate]] | None = None,
+        without_bus_delay: Callable[[Sequence[Candidate]], list[Candidate]] | None = None,
     ) -> None:
         """Set up a scan that evicts the agents whose heartbeats have stopped.
 
@@ -42,7 +42,7 @@ class SilentAgentScan(Service):
         """
         self._store = store
         self._term = term
-        self._without_bus_delay = may_blame or self._all_if_bus_delivers
+        self._without_bus_delay = without_bus_delay or self._all_if_bus_delivers
         self._heartbeats = heartbeats
         self._agents = agents
         self._clock = clock

@@ -26,4 +26,4 @@ class UnreachableScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.work(store.keys.unreachable).wakes(UnreachableScan(store))]
+    return [resources.waker.work(store.keys.unreachable).subscribe(UnreachableScan(store))]

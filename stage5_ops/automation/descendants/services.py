@@ -25,4 +25,6 @@ class DescendantCanceller(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.work(store.keys.namespace + CANCELS).wakes(DescendantCanceller(store, resources.member))]
+    return [
+        resources.waker.work(store.keys.namespace + CANCELS).subscribe(DescendantCanceller(store, resources.member))
+    ]

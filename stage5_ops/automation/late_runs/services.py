@@ -106,4 +106,4 @@ class LateScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.work(due=[LateKeys(store.keys).watched]).wakes(LateScan(store, resources.member))]
+    return [resources.waker.work(due=[LateKeys(store.keys).watched]).subscribe(LateScan(store, resources.member))]

@@ -41,7 +41,11 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
 
     service.takes_turn = takes_turn
     work = resources.waker.work(*notifications.work_keys())
-    services = [work.wakes(service), work.wakes(ClaimRenewal(notifier)), ReminderTimer(store, resources.clock, by)]
+    services = [
+        work.subscribe(service),
+        work.subscribe(ClaimRenewal(notifier)),
+        ReminderTimer(store, resources.clock, by),
+    ]
     return [*services, ReceiverCheck(store, sender)] if settings.notify_url else services
 
 

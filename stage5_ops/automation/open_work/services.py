@@ -28,4 +28,4 @@ class OpenWorkScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.tasks.wakes(OpenWorkScan(store))]
+    return [resources.waker.tasks.subscribe(OpenWorkScan(store))]

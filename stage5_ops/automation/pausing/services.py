@@ -33,4 +33,4 @@ class LeftOutScan(Service):
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.work(store.keys.namespace + LEFT_OUT).wakes(LeftOutScan(store))]
+    return [resources.waker.work(store.keys.namespace + LEFT_OUT).subscribe(LeftOutScan(store))]

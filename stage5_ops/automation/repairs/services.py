@@ -133,4 +133,4 @@ def _is_undone(progress: Progress) -> bool:
 
 def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service]:
     """Return the services of this plug-in."""
-    return [resources.waker.work(store.keys.namespace + RUNNING).wakes(Repairer(store))]
+    return [resources.waker.work(store.keys.namespace + RUNNING).subscribe(Repairer(store))]

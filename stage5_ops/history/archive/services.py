@@ -41,10 +41,10 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     archiver.follow_settings = follow_settings
     restorer, work = NeedsRestorer(store, archive), resources.waker.work
     return [
-        work(ArchiveKeys(store.keys).queue).wakes(
+        work(ArchiveKeys(store.keys).queue).subscribe(
             archiver, archiver.scan_every, standalone_sleep=min(8, 2 * archiver.scan_every)
         ),
-        work(restorer.work_key).wakes(restorer),
+        work(restorer.work_key).subscribe(restorer),
     ]
 
 

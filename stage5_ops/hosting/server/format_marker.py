@@ -13,7 +13,7 @@ class FormatMarker(Service):
 
     def __init__(self, directory: DataDirectory, resources: Resources) -> None:
         self._directory, self._used = directory, resources.used_features
-        resources.waker.tasks.wakes(self, 0, standalone_sleep=8)
+        resources.waker.tasks.subscribe(self, 0, standalone_sleep=8)
 
     def step(self) -> float:
         if PROJECTS not in self._used:

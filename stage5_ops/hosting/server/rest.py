@@ -69,7 +69,7 @@ class RestWatch(Service):
         self._works, self._hz = (resources.waker.tasks, resources.waker.schedules), 0
         self._clock_offset = self._clock.time() - self._clock.monotonic()
         for work in self._works:
-            work.wakes(self, INTERRUPTIBLE_WAIT, standalone_sleep=INTERRUPTIBLE_WAIT)
+            work.subscribe(self, INTERRUPTIBLE_WAIT, standalone_sleep=INTERRUPTIBLE_WAIT)
 
     def step(self) -> float:
         before, self._clock_offset = self._clock_offset, self._clock.time() - self._clock.monotonic()

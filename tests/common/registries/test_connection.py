@@ -60,7 +60,7 @@ def test_a_server_that_only_lags_keeps_the_session_and_the_epoch(
 
     link.zk.last_zxid += 10**9
     link.zk._connection._socket.shutdown(socket.SHUT_RDWR)
-    until(lambda: link.zk.why, what="the server to refuse a client that is ahead")
+    until(lambda: link.zk.connect_error, what="the server to refuse a client that is ahead")
     monkeypatch.setattr(link.zk._connection, "_last_received_at", -math.inf)
 
     assert link.session(timeout=30) == session

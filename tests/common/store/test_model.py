@@ -321,7 +321,7 @@ class Callers(RuleBasedStateMachine):
 
     def _report(self, ends: list[FinishedAttempt], jitter: float, ungated: bool) -> Any:
         self.jitter = jitter
-        answers = self.store.report(ends, "agent", ungated=ungated)
+        answers = self.store.report(ends, "agent", start_is_unrecorded=ungated)
         for task_id, due in self._due_when_it_is_said().items():
             assert due == millis(self.store.history(task_id)[-1]["retryAt"])
         return answers

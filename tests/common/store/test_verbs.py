@@ -366,7 +366,7 @@ def begun(store: TaskStore, task: Task, asker: str) -> str:
 def ungated(store: TaskStore, task: Task, asker: str) -> str:
     task = _as_asked(task, asker)
     end = FinishedAttempt(task, success("hi", 2), LogChunk(task, 0, "hi"), seconds=1.5)
-    return store.report([end], "manager", ungated=True)[0][0]
+    return store.report([end], "manager", start_is_unrecorded=True)[0][0]
 
 
 ASK: dict[str, Callable[[TaskStore, Task, str], str]] = {

@@ -29,7 +29,7 @@ class Scan(Service):
     def __init__(self, redis: Redis) -> None:
         self.clock = SteppedClock()
         self.waker = Waker(KeyWatch(redis, self.clock), Keys(), self.clock)
-        self.waker.work("work", due=["times"]).wakes(self)
+        self.waker.work("work", due=["times"]).subscribe(self)
 
     def step(self) -> float:
         return 1.0

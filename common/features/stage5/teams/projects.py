@@ -61,7 +61,7 @@ def stored_key(project: str, key: str) -> str:
     return f"{project}={key}" if key and project not in ("", DEFAULT_PROJECT) else key
 
 
-def written_limit(stored: str) -> str:
+def without_project_prefix(stored: str) -> str:
     """Return a key of `limits` or `rates` without its project. The keys that people write have no "="."""
     return stored.rpartition("=")[2]
 

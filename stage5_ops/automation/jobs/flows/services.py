@@ -29,8 +29,8 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
     wakeup_signal = WakeupSignal(resources.redis(blocking=True), store.keys, store.keys.namespace + WAKEUP)
     kinds = create_kinds(store, resources.member)
     # Tasks wake it before their steps are due. But the regular look at an open step must not wake all scans of tasks.
-    resolver = resources.waker.tasks.wakes(StepResolver(store, resources.member, kinds, wakeup_signal), 0)
+    resolver = resources.waker.tasks.subscribe(StepResolver(store, resources.member, kinds, wakeup_signal), 0)
     return [
-        resources.waker.work(store.keys.namespace + WAKEUP).wakes(resolver, 0),
-        resources.waker.work(JobKeys(store.keys).after_due).wakes(Followers(store, resources.member)),
+        resources.waker.work(store.keys.namespace + WAKEUP).subscribe(resolver, 0),
+        resources.waker.work(JobKeys(store.keys).after_due).subscribe(Followers(store, resources.member)),
     ]

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from common.domain.task import Task
-from common.features.stage5.teams.projects import written_limit
+from common.features.stage5.teams.projects import without_project_prefix
 from common.store.tasks import TaskStore
 from common.text.durations import rough_duration
 from common.text.phrases import Phrase, in_sequence, phrase
@@ -98,7 +98,13 @@ def stalled_limit(store: TaskStore, key: str, now: float, seconds: float) -> Hol
     text = "the limit {}, which is held by {}, the oldest for {}"
     return Holders(
         tasks,
-        phrase("found.limit-held", text, written_limit(key), _counted(tasks), rough_duration(now - _began(tasks[0]))),
+        phrase(
+            "found.limit-held",
+            text,
+            without_project_prefix(key),
+            _counted(tasks),
+            rough_duration(now - _began(tasks[0])),
+        ),
     )
 
 

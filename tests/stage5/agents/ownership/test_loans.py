@@ -7,7 +7,7 @@ import pytest
 from common.domain.errors import NeedsAdmin, NeedsProject
 from common.features.stage5.fields import WAIT
 from common.features.stage5.teams.projects import Ownership
-from stage2_zk.scheduler.prefetch import PrefetchCredits
+from stage2_zk.scheduler.prefetch import PrefetchLimits
 from stage5_ops.access.secrets.keyring import Keyring
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.ownership.commands import accept
@@ -113,7 +113,7 @@ def test_the_owner_releases_the_tasks_of_guests_without_seeing_them(teams: Teams
 def test_guests_together_get_neither_the_last_of_several_slots_nor_tasks_in_advance(
     teams: Teams, monkeypatch: pytest.MonkeyPatch, slots: int, for_guests: int
 ) -> None:
-    monkeypatch.setattr(PrefetchCredits, "update_limit", lambda *_: 50)
+    monkeypatch.setattr(PrefetchLimits, "update_limit", lambda *_: 50)
     teams.machine("build1", "billing", "shop", "web", slots=slots)
     for number, project in enumerate(["shop", "web"] * 3):
         teams.submit(f"guest{number}", project)

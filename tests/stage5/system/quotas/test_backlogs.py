@@ -5,8 +5,8 @@ import pytest
 from common.clock import SystemClock
 from common.domain.term import Term
 from stage2_zk.scheduler.batching import NO_HOOKS, BatchPacer
-from stage2_zk.scheduler.overtaking import Overtaking
-from stage2_zk.scheduler.prefetch import PrefetchCredits
+from stage2_zk.scheduler.overtaking import QueueLookahead
+from stage2_zk.scheduler.prefetch import PrefetchLimits
 from stage2_zk.scheduler.ready_queue import ReadyQueue
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams
@@ -33,7 +33,7 @@ def test_a_task_overtakes_its_own_backlog_and_foreign_backlogs_are_not_read(
 
     monkeypatch.setattr(teams.store, "ready_ids", noted)
     teams._placement.refresh()
-    found = Overtaking(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready_tasks(3))
+    found = QueueLookahead(teams.store, teams._placement, SystemClock()).next_tasks(teams.store.ready_tasks(3))
     assert [task.task_id for task in found] == ["last"]
     assert read == [*(f"{project}-{number}" for number in range(5)), "last"]
 
@@ -54,7 +54,7 @@ def test_the_owner_of_a_lent_machine_does_not_wait_for_its_guests_backlog(teams:
     queue = ReadyQueue(store, Term("leader", 1), placement, SystemClock())
     pacer = BatchPacer(placement, bool, SystemClock(), None, NO_HOOKS)
     for _ in range(30):
-        placement._prefetch_limits = PrefetchCredits()
+        placement._prefetch_limits = PrefetchLimits()
         for tasks in queue.read(pacer.plan_batch(interruptible=False)):
             chosen.extend(assignment.task_id for assignment in placement.choose_agents(tasks)[0])
     assert set(chosen) == {"own", "shop-0"}

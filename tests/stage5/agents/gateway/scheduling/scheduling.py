@@ -85,7 +85,7 @@ class JoinedLeader:
         placement = Placement(
             store, live.agents, {"least": LeastLoad()}, "least", clock, machine_load=beats.machine_load
         )
-        hooks = BatchHooks(start_capacity=StartLimit(store, roster).free_capacity)
+        hooks = BatchHooks(max_assignments=StartLimit(store, roster).free_capacity)
         self.assigner = Assigner(
             store, self.orders, term, placement=placement, wait_for_wakeup=lambda _: True, clock=clock, hooks=hooks
         )

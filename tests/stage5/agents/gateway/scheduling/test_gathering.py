@@ -16,7 +16,7 @@ def leader(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> LeaderHarness:
     # The age of tasks is measured with the store's real clock.
     monkeypatch.setattr("stage5_ops.agents.gateway.scheduling.gathering.RECENT", 60)
     leader = LeaderHarness(redis, Keys())
-    hooks = BatchHooks(delay=Gathering(leader.store, leader.clock).pause_after)
+    hooks = BatchHooks(pause_after_draining=Gathering(leader.store, leader.clock).pause_after)
     leader.use_assigner(leader.assigner_with(LeastLoad(), hooks=hooks))
     leader.agent("agent-1", slots=100)
     leader.look()
