@@ -37,7 +37,7 @@ __all__ = [
     "encode_warnings",
     "gives",
     "stored_key",
-    "written_limit",
+    "without_project_prefix",
 ]
 
 NOTIFIES = ("linked", "1", "notifies")

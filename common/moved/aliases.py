@@ -27,7 +27,12 @@ def _alias_arguments(module: ModuleType, qualified_name: str, new_names: dict[st
     """Let a function, or a method like `Class.__init__`, accept its old keywords."""
     class_name, _, name = qualified_name.rpartition(".")
     owner = getattr(module, class_name) if class_name else module
-    setattr(owner, name, _accept_old_keywords(getattr(owner, name), new_names))
+    function = getattr(owner, name)
+    wrapper = _accept_old_keywords(function, new_names)
+    # An override may be stored under the old name of its method already.
+    old_names = [other for other, member in vars(owner).items() if member is function]
+    for alias in (name, *old_names):
+        setattr(owner, alias, wrapper)
 
 
 def _accept_old_keywords(function: Callable[..., Any], new_names: dict[str, str]) -> Callable[..., Any]:

@@ -1,6 +1,6 @@
 """Lets services sleep while the store has no work for them, and wakes them when work arrives. Internal.
 
-    waker.work(keys.unreachable).wakes(scan)
+    waker.work(keys.unreachable).subscribe(scan)
 
 While that key exists, the scan runs at its own pace. Otherwise it sleeps. See decision 33.
 """
@@ -31,8 +31,8 @@ class WorkTracker:
     """One kind of work in the store, and the services that wait for it. Thread-safe.
 
     There is work while one of `keys` exists, around each time (ms) in the sorted sets `due_keys`, and after a change
-    of any of these or of `change_keys`. Only notifications report changes. Services are awake for `default_awake_seconds` seconds
-    around such moments.
+    of any of these or of `change_keys`. Only notifications report changes. Services are awake for `margin`
+    seconds around such moments.
     """
 
     def __init__(self, waker: "Waker", keys: Sequence[str], due: Sequence[str], margin: float) -> None:

@@ -31,8 +31,8 @@ class ReportOperations(BaseWriter):
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
-        Returns the answer and the new status for each attempt. `start_is_unrecorded` says that agents don't ask the store before
-        they start an attempt, so that a result also means that the attempt has started.
+        Returns the answer and the new status for each attempt. `start_is_unrecorded` says that agents don't ask the
+        store before they start an attempt, so that a result also means that the attempt has started.
         """
         keys, args = self._encode_report_header()
         items = (self._encode_result(finished, start_is_unrecorded=start_is_unrecorded) for finished in results)

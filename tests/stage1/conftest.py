@@ -25,7 +25,7 @@ StartAgent = Callable[..., AgentProcess]
 def _quick_to_stop() -> Iterator[None]:
     """Shorten the waits of agents in this process, so that they stop quickly."""
     with pytest.MonkeyPatch.context() as patch:
-        for wait in ("agent.TAKE_WITHIN", "intake.TAKE_WITHIN", "control.RECEIVE_TIMEOUT"):
+        for wait in ("runner.RECEIVE_TIMEOUT", "intake.RECEIVE_TIMEOUT", "control.RECEIVE_TIMEOUT"):
             patch.setattr(f"stage1_mvp.agent.{wait}", 0.05)
         yield
 

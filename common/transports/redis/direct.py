@@ -35,8 +35,8 @@ class DirectExecutor:
     ) -> Any:
         """Send a command, and return its reply. Raises what redis-py raises.
 
-        `preceded_by` is a blocking command that is sent first, in the same round trip. The server runs `command` as soon as
-        that is done, whatever its reply. `meanwhile` is called while the server works, and again after a retry.
+        `preceded_by` is a blocking command that is sent first, in the same round trip. The server runs `command` as
+        soon as that is done, whatever its reply. `meanwhile` is called while the server works, and again after a retry.
         """
         commands = [preceded_by, command] if preceded_by else [command]
         replies = self.run_all(commands, meanwhile)

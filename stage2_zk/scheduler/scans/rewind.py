@@ -1,4 +1,4 @@
-"""Rewinder: keeps schedules running after the store's clock was set back. Internal."""
+"""ClockJumpCorrector: keeps schedules running after the store's clock was set back. Internal."""
 
 import logging
 import math
