@@ -5,6 +5,10 @@ _SETTINGS = (
     *("connection-to-kafka", "rpc", "rest-api", "notifications", "metrics-and-logs", "local-servers"),
 )
 _FEATURES = ("jobs", "late-runs", "notifications", "problems", "calendars", "secrets", "login", "webhooks", "approvals")
+_RELEASES = (
+    *("0200", "0190", "0180", "0170", "0161-and-0160", "0150", "0140", "0130", "0120", "0110", "0100"),
+    *("090", "080", "060-and-07x", "050", "040", "030", "020", "010"),
+)
 
 MOVED = {
     "agents#owners-and-loans": "projects#lend-a-machine",
@@ -84,11 +88,13 @@ MOVED = {
     "teaching.zh-CN#常见问题": "teaching.zh-CN#学生卡住时",
     "teaching.zh-CN#第-1-阶段一个-agent": "teaching.zh-CN#第-1-阶段一个执行节点",
     "teaching.zh-CN#第-2-阶段多个-agent-和一个领导者": "teaching.zh-CN#第-2-阶段多个执行节点和一个领导者",
+    "upgrade#by-your-present-release": "upgrade-steps",
     "upgrade#why-releases-work-together": "formats",
     "workflows#look-at-a-step-with-many-tasks": "workflows",
     "workflows#start-a-workflow-by-a-schedule": "schedules#fields",
     **{f"architecture#{section}": "architecture#stage-5-operations" for section in _FEATURES},
     **{f"configuration#{section}": f"settings#{section}" for section in _SETTINGS},
+    **{f"upgrade#from-{release}": "upgrade-steps" for release in _RELEASES},
 }
 """Old name -> new name, each as PAGE or PAGE#SECTION. The line of a page also covers its sections without a line."""
 
