@@ -1,5 +1,6 @@
 """`.ci/setup` reports missing requirements, and works behind a mirror and in a clone for Windows."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -70,10 +71,29 @@ def test_uv_adds_the_locked_version_from_a_mirror_and_leaves_dts_alone(tmp_path:
     assert (tmp_path / "uv.lock").read_text() == locked
 
 
-def test_the_progress_of_pip_is_shown(tmp_path: Path) -> None:
-    (tmp_path / ".venv/bin").mkdir(parents=True)
-    _program(tmp_path / ".venv/bin/python", 'case "$*" in *--quiet*) ;; *--editable*) echo Collecting redis ;; esac')
-    assert "Collecting redis" in _set_up(tmp_path).stderr
+def test_an_installation_prints_one_line(tmp_path: Path) -> None:
+    _fake_pip(tmp_path, "echo Collecting redis; printf 'Installed redis' >&2")
+    ended = _set_up(tmp_path)
+    assert (ended.returncode, ended.stdout) == (0, "")
+    assert ended.stderr == "set-up: installing dts into .venv with pip; this can take a few minutes\n"
+
+
+def test_a_failed_installation_prints_all_output_of_pip(tmp_path: Path) -> None:
+    _fake_pip(tmp_path, "echo Collecting redis; printf 'No such version' >&2; exit 1")
+    ended = _set_up(tmp_path)
+    assert ended.returncode == 1
+    assert "Collecting redis\nNo such version\nset-up: pip could not install dts" in ended.stderr
+
+
+def test_a_terminal_shows_the_newest_line_of_pip_in_one_place(tmp_path: Path) -> None:
+    _fake_pip(tmp_path, "echo Collecting redis; echo Collecting flask")
+    screen, terminal = os.openpty()
+    environment = {"PATH": str(tmp_path), "UV": "", "TERM": "xterm"}
+    subprocess.run(["/bin/sh", ROOT / ".ci/setup", "run"], cwd=tmp_path, env=environment, stderr=terminal, check=True)
+    os.write(terminal, b"END\n")
+    with open(screen, newline="\n") as shown, open(terminal):  # noqa: PTH123
+        _, progress = shown.readline(), shown.readline()
+    assert progress.split("\r\033[K") == ["", "Collecting redis", "Collecting flask", "", "END\r\n"]
 
 
 @pytest.mark.needs("git")
@@ -104,6 +124,12 @@ def _index(folder: Path, *versions: str) -> str:
         links.append(f'<a href="{name}">{name}</a>')
     (folder / "tool/index.html").write_text("\n".join(links))
     return folder.as_uri()
+
+
+def _fake_pip(folder: Path, installation: str) -> None:
+    """Create a .venv whose pip runs these shell commands instead of installing dts."""
+    (folder / ".venv/bin").mkdir(parents=True)
+    _program(folder / ".venv/bin/python", f'case "$*" in *--editable*) {installation} ;; esac')
 
 
 def _program(path: Path, body: str) -> None:
