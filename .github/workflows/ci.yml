@@ -15,14 +15,16 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  check:
+  static:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
+    timeout-minutes: 15
+    container: &debian
       image: debian:12
       # The tests create namespaces, mounts and control groups, and need a process 1 that collects orphans.
       options: --privileged --init --cgroupns host --shm-size 1g
-    steps:
+    env:
+      JOB: static
+    steps: &steps
       - name: Install what the next two steps need
         run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git
       - uses: actions/checkout@v7
@@ -35,7 +37,25 @@ jobs:
           init-shell: none
       - name: Allow user namespaces, which Ubuntu's kernel restricts
         run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - name: Run all checks
+      - name: Run the checks
         run: |
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run ${{ github.event_name == 'schedule' && 'test-exhaustive' || 'test-long' }}
+          .ci/run "$JOB"
+
+  quick:
+    needs: static
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: *debian
+    env:
+      JOB: quick
+    steps: *steps
+
+  long:
+    needs: static
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: *debian
+    env:
+      JOB: ${{ github.event_name == 'schedule' && 'exhaustive' || 'long' }}
+    steps: *steps
