@@ -8,7 +8,8 @@ from urllib.parse import quote
 from dts_client.errors import InvalidTask, Rejected, Unanswered, Unavailable, Unready
 from dts_client.http import Document, Http, Misdirected, Refused, encoded, with_upgrade_advice
 from dts_client.mistakes import warn_of_mistakes
-from dts_client.query import Query
+from dts_client.options import json_name
+from dts_client.query import Query, given_fields
 from dts_client.search import Match, unreadable_message
 from dts_client.status import Answer, Submitted
 from dts_client.times import Duration, seconds
@@ -24,6 +25,15 @@ LISTED = 1000
 """The most tasks in one page of a list."""
 WITH_TASK = "return=representation"
 """The preference (RFC 7240) that adds the task to the answer for a batch of one. Internal."""
+_PARAMETER_NAMES = {
+    "statuses": "status",
+    "types": "type",
+    "agents": "agent",
+    "jobs": "job",
+    "tags": "tag",
+    "oldest_first": "order",
+}
+"""The fields of Query that have another name in the REST API."""
 _CANCELLED = {200: Answer.OK, 202: Answer.REQUESTED, 404: Answer.NOT_FOUND, 409: Answer.TERMINAL}
 _REFUSED = {
     "NOT_FINAL": Answer.STALE_STATE,
@@ -243,21 +253,21 @@ def _listed(http: Http, path: str, parameters: list[tuple[str, str]]) -> Documen
 
 
 def _parameters(query: Query, limit: int, cursor: str) -> list[tuple[str, str]]:
-    parameters = [
-        *(("status", str(status)) for status in query.statuses),
-        *(("type", kind) for kind in query.types),
-        *(("agent", agent) for agent in query.agents),
-        *(("job", job) for job in query.jobs),
-        *(("tag", f"{name}:{value}") for name, value in query.tags.items()),
-        ("name", query.name),
-        ("search", query.search),
-        ("since", _instant(query.since)),
-        ("until", _instant(query.until)),
-        ("order", "oldest" if query.oldest_first else "newest"),
-        ("limit", str(min(limit, LISTED))),
-        ("cursor", cursor),
-    ]
-    return [(name, value) for name, value in parameters if value]
+    """Return the query string. It has every field that is set, so that an API which lacks one refuses the request."""
+    values = given_fields(query) | {
+        "tags": [f"{name}:{value}" for name, value in query.tags.items()],
+        "since": _instant(query.since),
+        "until": _instant(query.until),
+        "oldest_first": "oldest" if query.oldest_first else "newest",
+        "limit": min(limit, LISTED),
+        "cursor": cursor,
+    }
+    parameters = []
+    for name, value in values.items():
+        is_repeated = isinstance(value, Iterable) and not isinstance(value, str)
+        texts = map(str, value if is_repeated else [value])
+        parameters += [(_PARAMETER_NAMES.get(name, json_name(name)), text) for text in texts if text]
+    return parameters
 
 
 def id_of(task: TaskOrId) -> str:

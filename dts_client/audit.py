@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 
 from dts_client.http import Document, Http
-from dts_client.query import AuditQuery
+from dts_client.options import json_name
+from dts_client.query import AuditQuery, given_fields
 from dts_client.times import Time
 
 PAGE = 1000
@@ -30,15 +31,8 @@ class Audit:
 
     def audit_page(self, query: AuditQuery, limit: int = 50, cursor: str = "") -> tuple[list[Document], str]:
         """Return up to `limit` entries, newest first, and the next cursor ('' after the last)."""
-        parameters = {
-            "since": query.since,
-            "until": query.until,
-            "user": query.user,
-            "verb": query.verb,
-            "id": query.about,
-            "limit": str(limit),
-            "cursor": cursor,
-        }
+        parameters = {json_name(name): str(value) for name, value in given_fields(query).items()}
+        parameters |= {"id": parameters.pop("about", ""), "limit": str(limit), "cursor": cursor}
         body = self._http.ask(
             "GET", "/api/v1/audit", query=[(name, value) for name, value in parameters.items() if value]
         )

@@ -1,8 +1,8 @@
 """Selects the tasks of a list, or the entries of the audit log."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, Any
 
 from dts_client.status import Status
 from dts_client.times import Time, time_text, timestamp
@@ -46,12 +46,15 @@ class Query:
         ) -> None: ...
 
     def __post_init__(self) -> None:
-        for name in ("statuses", "types", "agents", "jobs"):
+        for name in _TUPLES:
             if isinstance(one := getattr(self, name), str):
                 object.__setattr__(self, name, (one,) if one else ())
         for name in ("since", "until"):
             if (time := getattr(self, name)) is not None:
                 object.__setattr__(self, name, timestamp(time, name))
+
+
+_TUPLES = [declared.name for declared in fields(Query) if declared.default == ()]
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,3 +81,15 @@ class AuditQuery:
     def __post_init__(self) -> None:
         for name in ("since", "until"):
             object.__setattr__(self, name, time_text(getattr(self, name) or "", name))
+
+
+def given_fields(query: Query | AuditQuery) -> dict[str, Any]:
+    """Return the fields that are not empty, by name. Where the default is None, 0 is not empty. Internal."""
+    given = {}
+    # Fields that a subclass adds are not filters.
+    for declared in fields(Query if isinstance(query, Query) else AuditQuery):
+        value = getattr(query, declared.name)
+        is_empty = value is None if declared.default is None else not value
+        if not is_empty:
+            given[declared.name] = value
+    return given

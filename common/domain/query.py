@@ -1,13 +1,15 @@
 """Query: the filters of a request that lists tasks."""
 
-from dts_client.query import Query
+from dts_client.query import Query, given_fields
 
 __all__ = ["Query", "function_of", "has_field_filters", "names_function"]
+
+_ANSWERED_BY_INDEXES = frozenset({"statuses", "since", "until", "oldest_first"})
 
 
 def has_field_filters(query: Query) -> bool:
     """Return whether a query asks for more than statuses and times."""
-    return bool(query.types or query.name or query.agents or query.tags or query.search or query.jobs)
+    return not _ANSWERED_BY_INDEXES.issuperset(given_fields(query))
 
 
 def names_function(query: Query) -> bool:
