@@ -4,12 +4,14 @@ Task-managers and their callers may have neighbouring versions, so these forms c
 """
 
 from base64 import b64decode, b64encode
-from collections.abc import Callable
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import asdict, dataclass, fields
 from typing import Any
 
+from pydantic.alias_generators import to_camel
+
 from common.domain.attempt import Attempt
-from common.domain.errors import Rejected
+from common.domain.errors import Rejected, Unready
 from common.domain.query import Query
 from common.domain.responses import ChangeResult, LogPage, Page
 from common.domain.status import Answer, Status
@@ -17,6 +19,7 @@ from common.domain.task import Submission, Task
 from common.features.audit.entry import AuditEntry, AuditQuery
 from common.features.queries.documents import task_document, task_from_document
 from common.features.queries.reader import Progress
+from dts_client.query import given_fields
 from dts_client.status import Submitted
 
 
@@ -43,29 +46,35 @@ def _read_submission(payload: object) -> Submission:
     return Submission.of(**payload)
 
 
-def _write_query(query: Query) -> dict[str, Any]:
-    payload = {
-        "statuses": query.statuses,
-        "types": query.types,
-        "name": query.name,
-        "agents": query.agents,
-        "tags": dict(query.tags),
-        "oldestFirst": query.oldest_first,
-    }
-    # Task-managers of earlier versions don't know these fields, so they are sent only if they are set.
-    for name in ("search", "since", "until", "jobs"):
-        if value := getattr(query, name):
-            payload[name] = value
-    return payload
+def _query_codec(kind: type[Query | AuditQuery], always_sent: Collection[str]) -> Codec:
+    """Return the codec for a query, derived from the fields of its class.
+
+    Released task-managers require the fields `always_sent`. Other fields are sent only if they are set, so that an
+    older task-manager can still answer the queries that don't use them.
+    """
+    names = {to_camel(field.name): field.name for field in fields(kind)}
+
+    def write(query: Query | AuditQuery) -> dict[str, Any]:
+        sent = {*always_sent, *given_fields(query)}
+        return {alias: _write_filter(getattr(query, name)) for alias, name in names.items() if name in sent}
+
+    def read(payload: dict[str, Any]) -> Query | AuditQuery:
+        if unknown := payload.keys() - names.keys():
+            # Ignoring a filter would select too many tasks, and the caller may cancel them all.
+            raise Unready(f"an older task-manager can't filter by {min(unknown)}; try again, or upgrade it")
+        return kind(**{names[alias]: _read_filter(alias, value) for alias, value in payload.items()})
+
+    return Codec(write, read)
 
 
-def _read_query(payload: dict[str, Any]) -> Query:
-    statuses = tuple(map(Status, payload["statuses"]))
-    types = tuple(payload["types"])
-    agents = tuple(payload["agents"])
-    optional: dict[str, Any] = {name: payload[name] for name in ("search", "since", "until") if name in payload}
-    optional["jobs"] = tuple(payload.get("jobs", ()))
-    return Query(statuses, types, payload["name"], agents, payload["tags"], payload["oldestFirst"], **optional)
+def _write_filter(value: Any) -> Any:
+    return dict(value) if isinstance(value, Mapping) else value
+
+
+def _read_filter(name: str, value: Any) -> Any:
+    if name == "statuses":
+        return tuple(map(Status, value))
+    return tuple(value) if isinstance(value, list) else value
 
 
 def _write_log_page(page: LogPage) -> list[Any]:
@@ -140,8 +149,8 @@ CHANGED = Codec(
 )
 BYTES = Codec(write=lambda data: b64encode(data).decode(), read=b64decode)
 TUPLE = Codec(read=tuple)
-QUERY = Codec(write=_write_query, read=_read_query)
-AUDIT_QUERY = Codec(write=asdict, read=lambda payload: AuditQuery(**payload))
+QUERY = _query_codec(Query, always_sent=("statuses", "types", "name", "agents", "tags", "oldest_first"))
+AUDIT_QUERY = _query_codec(AuditQuery, always_sent=("since", "until", "user", "verb", "about"))
 # Older task-managers would refuse `projects`, and newer ones look them up.
 AUDIT_ENTRY = Codec(
     write=lambda entry: {name: value for name, value in asdict(entry).items() if name != "projects"},

@@ -12,6 +12,8 @@ from common.domain.query import Query
 from common.domain.responses import LogPage, Page
 from common.domain.status import Answer, Status
 from common.domain.task import Submission
+from common.features.audit.entry import AuditQuery
+from common.features.operations import codecs
 from common.features.queries.documents import task_document
 from common.features.queries.reader import Progress
 from common.rpc.client import RpcClient
@@ -109,3 +111,17 @@ def test_a_caller_of_the_last_version_gets_what_it_can_read(redis: Redis) -> Non
     assert answers["find"]({"query": QUERY, "limit": 5, "cursor": ""}) == {"tasks": [], "next": ""}
     assert answers["log"]({"task": "t", "attempt": 1, "offset": 0, "limit": 10}) == ["", 0, 0]
     assert answers["cancel"]({"tasks": ["t"], "by": "api"}) == ["OK"]
+
+
+def test_queries_are_sent_as_released() -> None:
+    """The filters in `later` are those of version 0.21.1."""
+    first: dict[str, Any] = {"statuses": [], "types": [], "name": "", "agents": [], "tags": {}, "oldestFirst": False}
+    later = {"search": "s", "since": 1.0, "until": 2.0, "jobs": ["j"]}
+    audit = {"since": "", "until": "", "user": "ada", "verb": "", "about": ""}
+    for codec, query, payload in (
+        (codecs.QUERY, Query(), first),
+        (codecs.QUERY, Query(search="s", since=1, until=2, jobs=("j",)), first | later),
+        (codecs.AUDIT_QUERY, AuditQuery(user="ada"), audit),
+    ):
+        assert as_json(codec.write(query)) == payload
+        assert codec.read(payload) == query
