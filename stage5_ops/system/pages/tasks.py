@@ -248,7 +248,10 @@ def _selected() -> list[RunRef]:
 def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
     """Change all runs that match the filter of the page, the oldest first. Stops after WORKS_FOR seconds."""
     clock, cursor, answers = visit.context.clock, "", Counter[Answer]()
-    asked = _filter_fields(MultiDict(parse_qsl(request.form.get("query", ""))))
+    given = parse_qsl(request.form.get("query", ""))
+    asked = _filter_fields(MultiDict(given))
+    # During an upgrade, the page may come from a console with more filters. `_listing` applies or refuses them.
+    asked.update([(name, text) for name, text in given if name not in FIELDS])
     query = replace(_listing(asked, clock.time()).query(), oldest_first=True)
     until = clock.monotonic() + WORKS_FOR
     steps, changed = request.form["all"] != "runs", set[RunRef]()
