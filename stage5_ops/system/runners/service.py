@@ -257,5 +257,13 @@ def _without_definition(query: Query) -> Query:
     """Return the query without its filters on the definition of tasks.
 
     The store would match the real name, type and tags of a foreign step, so that a runner could guess them.
+    This lists the filters that stay, so a new filter is applied only to what the runner sees.
     """
-    return replace(query, types=(), name="", tags={}, search="")
+    return Query(
+        statuses=query.statuses,
+        agents=query.agents,
+        oldest_first=query.oldest_first,
+        since=query.since,
+        until=query.until,
+        jobs=query.jobs,
+    )
