@@ -14,7 +14,8 @@ PAGE = ROOT / "docs" / "reference" / "fields.md"
 def test_the_table_of_fields_matches_the_code() -> None:
     rows = re.findall(r"^\| `(\w+)` \| `?(.*?)`? \| ", between(PAGE, "task"), flags=re.MULTILINE)
     usual = json.loads(Submission(content="x").model_dump_json(by_alias=True)) | {"content": None}
-    assert dict(rows) == {name: json.dumps(value) if name != "content" else "" for name, value in _whole(usual).items()}
+    defaults = {name: json.dumps(value) if name != "content" else "" for name, value in _whole(usual).items()}
+    assert dict(rows) == defaults, "add a row with the field and its default to the table in docs/reference/fields.md"
 
 
 def test_every_reason_is_explained() -> None:

@@ -5,19 +5,29 @@ import threading
 from typing import Any
 
 import pytest
+from pydantic.alias_generators import to_camel
 
 from common.domain.task import TaskSpec
+from common.domain.task_fields import Since
 from common.features.queries.documents import agent_documents
 from common.features.stage5.trust import PROGRESS, SHARED, WITHHELD
 from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking, fields_used
-from common.features.upgrades.versions import FIELDS
+from common.features.upgrades.versions import FIELDS, LATER_FIELDS
 from stage1_mvp.agent.readiness import Readiness
 from stage2_zk.agent.registration import REGISTRATION_TIMEOUT, AgentRegistration
 from stage2_zk.scheduler.live_agents import LiveAgents
 from tests.stage2.conftest import LeaderHarness
 
+
+def version_of(since: Since) -> tuple[int, ...]:
+    return tuple(map(int, since.version.split(".")))
+
+
 SINCE_0_5 = {"reuse", "retryOn", "encoded"}
+NEWER = {to_camel(name): since for name, since in LATER_FIELDS.items() if version_of(since) > (0, 13, 0)}
+"""The fields for all stages that were added after those which these tests name."""
+NEWER_FOR_AGENTS = {name for name, since in NEWER.items() if since.read_by in ("all", "agents")}
 LEASES = {
     "0.1.0": {"types": "SHELL"},
     "0.2.0": {"types": "SHELL", "version": "0.1.0"},
@@ -43,6 +53,7 @@ def test_each_field_that_was_added_is_checked() -> None:
         *FIELDS_OF_0_1,
         "kwargs",
         "when",
+        *(NEWER.keys() - NEWER_FOR_AGENTS),
         WITHHELD,
         SHARED,
         PROGRESS,
@@ -55,7 +66,8 @@ def test_the_version_of_each_release_is_recognised(harness: LeaderHarness) -> No
         arrive(harness, release)
     found = agent_documents(harness.store)
     assert [one["version"] for one in found] == list(LEASES)
-    assert [bool(set(one["lacks"]) - set(STAGE_5_FIELDS) - SINCE_0_5) for one in found] == [True, False, False]
+    after_0_2 = {*STAGE_5_FIELDS, *SINCE_0_5, *NEWER_FOR_AGENTS}
+    assert [bool(set(one["lacks"]) - after_0_2) for one in found] == [True, False, False]
 
 
 @pytest.mark.parametrize(
@@ -114,6 +126,7 @@ def test_an_agent_that_reports_to_a_manager_needs_no_fields_that_only_the_store_
         SHARED,
         PROGRESS,
         *SINCE_0_5,
+        *NEWER_FOR_AGENTS,
         *STAGE_5_FIELDS,
     }
 

@@ -7,10 +7,9 @@ from typing import Any
 
 import pytest
 
-from common.domain.task import Submission
 from common.domain.task_limits import MAX_CONTENT
 from common.features.workflows.step_spec import MAX_ITEMS
-from dts_client import Options, arguments, param, submittable
+from dts_client import arguments, param, submittable
 from dts_client.errors import InvalidTask
 from dts_client.fields import job_document, schedule_document, task_document, workflow_document
 from tests.client.compose.shop import numbers, pair, scale
@@ -64,9 +63,7 @@ def test_the_options_of_the_caller_win_in_any_spelling() -> None:
     assert document.keys().isdisjoint({"delay", "timeout"})
 
 
-def test_options_and_limits_are_those_of_the_server() -> None:
-    others = {"type", "content", "http", "args", "kwargs", "encoded", "script_encoding"}
-    assert Options.__optional_keys__ == Submission.model_fields.keys() - others
+def test_the_limits_are_those_of_the_server() -> None:
     assert (arguments.MAX_BYTES, arguments.MAX_ITEMS) == (MAX_CONTENT, MAX_ITEMS)
 
 

@@ -12,22 +12,11 @@ from typing import Any
 import pytest
 from flask import Flask
 
-from common.domain.task import TaskSpec
-from common.features import task_hooks
 from common.features.schedules.timing import format_time, parse_time
-from common.features.workflows import step_spec
 from common.service.client import Client as FullClient
 from dts_client import Answer, Client, TaskFailed, pytest_plugin
 from dts_client.errors import BadSetting, InvalidTask
-from dts_client.options import json_name
 from dts_client.testing import LocalTasks, NeedsServer, NeverEnds
-from dts_client.testing.records import CHILD_RULES, DEFAULTS, STEP_FIELDS
-
-
-def test_it_has_the_fields_and_defaults_of_the_server() -> None:
-    assert TaskSpec(content="true").model_dump(by_alias=True) == DEFAULTS | {"content": "true"}
-    assert task_hooks.CHILD_RULES == CHILD_RULES
-    assert set(STEP_FIELDS) == set(map(json_name, step_spec.STEP_FIELDS))
 
 
 def test_held_tasks_run_on_request(dts_tasks: LocalTasks, shop: Any) -> None:

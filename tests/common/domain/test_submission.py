@@ -415,57 +415,8 @@ def test_an_unknown_encoding_is_refused(name: str) -> None:
         parse(content="x", outputEncoding=name)
 
 
-def test_the_digest_includes_every_field_of_a_request() -> None:
-    # If you add a field, decide above whether it distinguishes requests.
-    assert set(TaskSpec.model_fields) == {
-        *(
-            "name",
-            "type",
-            "content",
-            "args",
-            "kwargs",
-            "env",
-            "timeout",
-            "retries",
-            "retry_delay",
-            "max_retry_delay",
-            "backoff",
-            "output_limit",
-            "output_encoding",
-            "on_agent_lost",
-            "labels",
-            "strategy",
-            "tags",
-            "priority",
-            "start_at",
-            "delay",
-            "start_by",
-            "start_within",
-            "memory",
-            "processes",
-            "cwd",
-            "script_encoding",
-            "limits",
-            "needs",
-            "when",
-            "notify",
-            "late_after",
-            "user",
-            "secrets",
-            "secret_files",
-            "reuse",
-            "dependencies",
-            "sandbox",
-            "max_lost",
-            "submits",
-            "files",
-            "returns",
-            "rates",
-            "http",
-            "retry_on",
-            "encoded",
-        )
-    }
+def test_only_ids_and_the_project_are_not_fields_of_the_task() -> None:
+    # tests/common/store/test_codec.py checks that each field of the task changes the digest.
     assert set(Submission.model_fields) - set(TaskSpec.model_fields) == {"task_id", "request_id", "project"}
 
 

@@ -8,7 +8,7 @@ from pydantic.alias_generators import to_camel
 
 from common.domain.result import Result
 from common.domain.status import Status
-from common.domain.task import Submission, Task, TaskSpec
+from common.domain.task import DEFAULTS, Submission, Task, TaskSpec
 from common.store.codec import decode_task, encode_submission
 
 STORED = {"taskId": "t", "status": "PENDING", "attempt": "0", "createdAt": "then", "updatedAt": "now"}
@@ -37,9 +37,22 @@ def read_back(submission: Submission) -> TaskSpec:
     return decode_task(STORED | dict(zip(flat[::2], flat[1::2], strict=True))).spec
 
 
+def test_each_field_has_an_example() -> None:
+    advice = "give the field a value other than its default in UNUSUAL, in tests/common/store/test_codec.py"
+    unusual = {name for values in UNUSUAL for name, value in values.items() if value != DEFAULTS[name]}
+    assert unusual == set(TaskSpec.model_fields), advice
+
+
+@pytest.mark.parametrize("values", UNUSUAL)
+def test_each_field_changes_the_digest(values: dict[str, Any]) -> None:
+    submission = Submission(**{"content": "true", **values})
+    for name in values:
+        if getattr(submission, name) != DEFAULTS[name]:
+            assert submission.model_copy(update={name: DEFAULTS[name]}).digest() != submission.digest(), name
+
+
 @pytest.mark.parametrize("values", UNUSUAL)
 def test_each_field_is_read_as_it_was_submitted(values: dict[str, Any]) -> None:
-    assert set().union(*UNUSUAL) == set(TaskSpec.model_fields)
     submission = Submission(**{"content": "true", **values})
     assert read_back(submission).model_dump() == submission.model_dump(exclude={"task_id", "request_id", "project"})
 

@@ -23,7 +23,12 @@ CASES = [
 
 @pytest.mark.parametrize("table", TABLES, ids=lambda table: table.name)
 def test_every_field_has_a_row(table: Table) -> None:
-    assert {row.field for row in table.rows} == set(table.fields)
+    file = table.check.__module__.replace(".", "/")
+    advice = (
+        f'add a row to the table "{table.name}" in {file}.py: Counts("FIELD", "why it always has an effect"), '
+        "or Warned or Refused for each case in which it has none"
+    )
+    assert {row.field for row in table.rows} == set(table.fields), advice
 
 
 @pytest.mark.parametrize(("table", "row"), CASES)

@@ -32,7 +32,11 @@ def test_the_example_of_results_that_come_with_a_start_shows_every_field() -> No
 def test_the_examples_of_a_task_and_an_error_are_what_the_server_sends(rig: Rig) -> None:
     agent = rig.agent("db1")
     (grant,) = agent.ask("start", attempts=[agent.assigned("a")])["grants"]
-    assert grant["task"].keys() == json.loads(EXAMPLES["start answer"])["grants"][0]["task"].keys()
+    advice = (
+        'add the field to the task in the example "start answer" in docs/reference/agent-protocol.md or, '
+        "if agents don't need it, to FOR_THE_SERVER in stage5_ops/base/agent_api/conversion.py"
+    )
+    assert grant["task"].keys() == json.loads(EXAMPLES["start answer"])["grants"][0]["task"].keys(), advice
     problem = json.loads(EXAMPLES["problem"])
     assert agent.refused("lease", info=INFO | {"slots": 10**6}) == f"{problem['code']}: {problem['detail']}"
 
@@ -43,6 +47,6 @@ def test_the_tables_have_every_error_limit_and_feature() -> None:
     limits = re.findall(r"` \| (\d) \| ([\d,]+) \|$", PAGE, re.MULTILINE)
     assert limits == [(str(lane.at_once), f"{lane.rate:,}") for lane in LANES]
     cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
-    assert set(re.findall(r"`(.+?)`", " ".join(cells))) == fields_lacking(
-        {"fields": "", "joined": "1"}
-    ) - STORED_BY_AGENT | {GUESTS, "progress"}
+    features = fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT | {GUESTS, "progress"}
+    advice = 'add the field to the table under "Versions" in docs/reference/agent-protocol.md'
+    assert set(re.findall(r"`(.+?)`", " ".join(cells))) == features, advice

@@ -2,7 +2,8 @@
 
 import json
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import get_args, get_origin, get_type_hints
 from unittest.mock import patch
 
 from common.features.admission.mistake import Mistake
@@ -12,12 +13,8 @@ from dts_client.options import Options, StepOptions
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned
 
 MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "rates", "tags")
+"""A new option that is a mapping goes here, and into _MAPPINGS in dts_client/options.py."""
 EARLIER: Fields = {name: {"A": "1"} for name in MAPPINGS}
-SENT = (
-    "name", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "on_agent_lost", "max_lost", "priority",
-    "delay", "start_at", "start_by", "start_within", "late_after", "strategy", "notify", "files", "dependencies", "cwd",
-    "user", "sandbox", "reuse", "submits", "memory", "processes", "output_limit", "output_encoding", "returns",
-)  # fmt: skip
 task = submittable(**EARLIER)
 
 
@@ -44,28 +41,29 @@ def of_follower(options: Fields) -> None:
     workflow_document({"tasks": first})
 
 
-def sent(*names: str) -> list[Counts]:
-    return [Counts(name, "is sent as written; the table of its field has the rest") for name in names]
+def table_of(name: str, options: type, use: Callable[[Fields], object], rows: list[Warned | Counts]) -> Table:
+    """Return the table of some options. Only a mapping must have a row, because it replaces earlier entries."""
+    types = get_type_hints(options)
+    plain = [option for option, kind in types.items() if get_origin(get_args(kind)[0]) is not Mapping]
+    sent = [Counts(option, "is sent as written; the table of its field has the rest") for option in plain]
+    return Table(name, {"type", *types}, warnings_of(use), [*rows, *sent])
 
 
 SHARED: list[Warned | Counts] = [
-    *sent(*SENT),
     *(Warned(name, {name: {"B": "2"}}, "does not get A", {name: {"A": "3", "B": "2"}}) for name in MAPPINGS),
     Warned("type", {"type": "SHELL"}, "leave the type out", {"type": "CALL"}),
     Refused("retry_on", {"retry_on": [OSError]}, "without retries", {"retry_on": [OSError], "retries": 1}),
 ]
 OF_FUNCTIONS: list[Warned | Counts] = [
     *SHARED,
-    *sent("when", "needs", "project"),
     *(Warned(name, {name: "a"}, "only the first one runs", {}) for name in ("task_id", "request_id")),
 ]
 OF_STEPS: list[Warned | Counts] = [
     *SHARED,
-    *sent("allow_failure"),
     *(Warned("when", {"when": when}, "json:dumps will not run", {}) for when in ("failure", "always")),
     *(Refused(name, {name: 2}, "Set them on .map", {}) for name in ("at_once", "stop_after")),
 ]
 TABLES = [
-    Table("submittable", {"type", *Options.__optional_keys__}, warnings_of(of_decorator), OF_FUNCTIONS),
-    Table("Step.options", {"type", *StepOptions.__optional_keys__}, warnings_of(of_follower), OF_STEPS),
+    table_of("submittable", Options, of_decorator, OF_FUNCTIONS),
+    table_of("Step.options", StepOptions, of_follower, OF_STEPS),
 ]
