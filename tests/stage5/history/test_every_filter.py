@@ -82,8 +82,10 @@ AUDIT_EXAMPLES = {
     "about": Example("new"),
 }
 
-IN_REDIS = "add it to FilterFields, _FIELDS, _traits_in_hash and _matches in common/features/queries/search.py"
-IN_TASK = "pass it to FilterFields in matches_query, in common/features/queries/search.py"
+IN_REDIS = (
+    "add it to FilterFields, _FIELDS, _traits_in_hash, matches_query and _matches in common/features/queries/search.py"
+)
+IN_LOGS = "see stage5_ops/history/log_search/, and text_search.py in stage5_ops/history/archive/sql/"
 IN_RPC = "see _query_codec in common/features/operations/codecs.py"
 IN_REST = (
     "add it to Listing and Listing.query in stage4_api/api/requests.py. "
@@ -167,12 +169,13 @@ def value_of(example: Example, old: object, new: object) -> Any:
 
 def check(layer: str, select: Callable[[], Iterable[str]], example: Example, advice: str) -> None:
     """Fail with the advice unless this layer selects the tasks of the example."""
+    selected: object
     try:
         selected = tuple(select())
     except Rejected as error:
-        pytest.fail(f"{layer} refuses the filter ({error}): {advice}", pytrace=False)
+        selected = error
     if selected != example.selected:
-        pytest.fail(f"{layer} selects {selected} instead of {example.selected}: {advice}", pytrace=False)
+        pytest.fail(f"{layer} answers {selected!r} instead of {example.selected}: {advice}", pytrace=False)
 
 
 def check_store(system: System, query: Query, example: Example, store: str, advice: str) -> None:
@@ -181,7 +184,9 @@ def check_store(system: System, query: Query, example: Example, store: str, advi
     check(store, lambda: ids(manager.find(query, 9, "").tasks), example, advice)
     runs = StoreRuns.on(manager)
     check(f"{store}, for runners,", lambda: ids(runs.find_runs(query, ["*"], 9, "").tasks), example, advice)
-    assert manager.count(query) == (len(example.selected), True), f"{store} counts other tasks than it lists"
+    count, _ = manager.count(query)
+    if count != len(example.selected):
+        pytest.fail(f"{store} counts {count} tasks instead of {len(example.selected)}: {advice}", pytrace=False)
 
 
 def check_bulk_cancel(system: System, query: Query, name: str, example: Example) -> None:
@@ -197,7 +202,7 @@ def check_bulk_cancel(system: System, query: Query, name: str, example: Example)
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(Query)])
-def test_a_filter_leaves_out_a_task_in_every_layer(system: System, name: str) -> None:
+def test_a_filter_leaves_out_a_task_in_every_layer(system: System, local_archive: Archive, name: str) -> None:
     if name not in EXAMPLES:
         pytest.fail(f"add `{name}` to EXAMPLES in {__file__}: a value that matches NEW, but not OLD", pytrace=False)
     old = system.finish("old", OLD, "agent-1", success())
@@ -209,16 +214,18 @@ def test_a_filter_leaves_out_a_task_in_every_layer(system: System, name: str) ->
     # The layers are checked from the inside out, so that the first failure names the one that lacks the filter.
     check_store(system, query, example, "Redis", IN_REDIS)
     if has_field_filters(query):
-        check("matches_query", lambda: ids(task for task in (new, old) if matches_query(query, task)), example, IN_TASK)
+        matching = [task for task in (new, old) if matches_query(query, task)]
+        check("matches_query", lambda: ids(matching), example, IN_REDIS)
     check("RPC", lambda: ids(system.remote.find(query, 9, "").tasks), example, IN_RPC)
     check("REST", lambda: system.client._found(query, 9, "")[0], example, IN_REST)
-    check("The search in logs", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_TASK)
+    check("The search in logs", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_LOGS)
     check_bulk_cancel(system, query, name, example)
 
     system.moves.drop_stubs()
     assert not system.redis.exists(system.keys.task("old"), system.keys.task("new"))
-    check_store(system, query, example, "SQL", IN_SQL)
-    check("The search in SQL", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_SQL)
+    check("SQL", lambda: (entry.task_id for entry in local_archive.tables.find(query, 9).entries), example, IN_SQL)
+    check_store(system, query, example, "The archive", IN_SQL)
+    check("The search in SQL", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_LOGS)
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(AuditQuery)])
