@@ -13,7 +13,7 @@ import pytest
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
-from common.domain.task import Submission, Task
+from common.domain.task import DEFAULTS, Submission, Task
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.base import Limits
 from common.store.tasks import TaskStore
@@ -48,19 +48,13 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
     assert result.stdout == "t1\n"
     task = only_task(dts)
     assert task.request_id == "r1"
-    assert task.spec.model_dump() == {
+    assert task.spec.model_dump() == DEFAULTS | {
         "name": "nightly", "type": "PYTHON", "content": "run", "args": ["--all", ""], "env": {"A": "1", "B": "x=y"},
-        "kwargs": {}, "timeout": 2.5, "retries": 3, "retry_delay": 0.5, "max_retry_delay": 9.0, "backoff": "fixed",
+        "timeout": 2.5, "retries": 3, "retry_delay": 0.5, "max_retry_delay": 9.0, "backoff": "fixed",
         "output_limit": 2048, "output_encoding": "gbk", "on_agent_lost": "fail",
         "labels": {"gpu": "yes", "zone": "a"}, "strategy": "random", "tags": {"team": "a"},
-        "priority": 9, "start_at": None, "delay": 60.0, "start_by": None, "start_within": 5.0,
-        "memory": 536_870_912, "processes": 100, "cwd": "/srv", "script_encoding": "", "user": "",
-        "secrets": {}, "secret_files": {}, "reuse": False, "dependencies": None, "late_after": None,
-        "submits": False,
-        "sandbox": False, "max_lost": None, "files": "", "returns": None, "retry_on": [], "rates": {},
-        "http": None,
-        "encoded": [],
-        "limits": {"db": 2}, "needs": [], "when": "success", "notify": {"url": "https://example.com/hook"},
+        "priority": 9, "delay": 60.0, "start_within": 5.0, "memory": 536_870_912, "processes": 100, "cwd": "/srv",
+        "limits": {"db": 2}, "notify": {"url": "https://example.com/hook"},
     }  # fmt: skip
 
 
