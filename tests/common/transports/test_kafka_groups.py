@@ -42,11 +42,11 @@ def test_messages_that_could_not_be_settled_during_a_rebalance_are_settled_after
     def take(*queues: KafkaQueue[str], within: float = 0.1) -> bool:
         for queue in queues:
             heard.update(message.body for message in queue.take(100, within))
-        return heard == set(words) and all(queue._opened().assignment() for queue in queues)
+        return heard == set(words) and all(queue._open_consumer().assignment() for queue in queues)
 
     def shared_by_two() -> bool:
         # Both go on reading: a member that stops holds up the next rebalance.
-        consumers = first._opened(), second._opened()
+        consumers = first._open_consumer(), second._open_consumer()
         return take(first, second) and not any(one._coordinator.need_rejoin() for one in consumers)
 
     until(lambda: take(first), WITHIN, what="the first member to read all messages")
@@ -54,7 +54,7 @@ def test_messages_that_could_not_be_settled_during_a_rebalance_are_settled_after
     with ThreadPoolExecutor(1) as beside:
         # A third member joins just before the first one settles, and the second one is slow to confirm.
         joins = beside.submit(until, lambda: take(third), WITHIN)
-        until(first._opened()._coordinator.need_rejoin, WITHIN, what="the first member to see the third")
+        until(first._open_consumer()._coordinator.need_rejoin, WITHIN, what="the first member to see the third")
         take(first)
         with pytest.raises(Unavailable, match="assigns the partitions of the topic again"):
             first.ack()
@@ -101,7 +101,7 @@ def test_a_member_that_is_alive_but_stuck_holds_up_the_others_only_for_seconds(l
 
 def _answered_after_its_poll(queue: KafkaQueue[str]) -> Any:
     """Let the queue join its group again, and return its member when the answer is there but not used yet."""
-    consumer = queue._opened()
+    consumer = queue._open_consumer()
     member = consumer._coordinator
     until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="the first assignment of partitions")
     member.request_rejoin()
@@ -141,7 +141,7 @@ def test_an_answer_just_after_the_end_of_a_poll_is_used(
 
 def test_a_join_that_has_timed_out_is_repeated(link: KafkaConnections) -> None:
     queue = KafkaQueue(link, Topic("timed-out", 4, 60.0), "repeaters", FORM, shared=True)
-    consumer = queue._opened()
+    consumer = queue._open_consumer()
     consumer._coordinator._join_task = Future().failure(KafkaTimeoutError("no connection"))
     until(lambda: queue.take(1, 0.2) or consumer.assignment(), WITHIN, what="an assignment of partitions")
     queue.close()
@@ -159,7 +159,7 @@ def test_a_consumer_whose_partitions_come_after_a_timeout_still_receives_message
     queue.put(["one"])
     until(lambda: hears("one"), WITHIN)
     queue.ack()
-    consumer = queue._opened()
+    consumer = queue._open_consumer()
     member = consumer._coordinator
     # Simulates a group that was assigned before it knew any partition. The member requests a new assignment, but
     # the poll returns at once, and the member considers the change as handled.

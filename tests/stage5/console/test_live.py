@@ -91,8 +91,8 @@ def test_one_look_serves_all_open_pages(
 ) -> None:
     api, looks = make_api(), list[Sequence[str]]()
     follower = api.console.follower
-    read = follower._read
-    monkeypatch.setattr(follower, "_read", lambda ids: looks.append(ids) or read(ids))
+    read = follower._read_progress
+    monkeypatch.setattr(follower, "_read_progress", lambda ids: looks.append(ids) or read(ids))
     paths = ["/", "/tasks", "/tasks?type=SHELL"] * 2
 
     def response(path: str) -> bool:

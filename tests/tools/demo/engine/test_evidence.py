@@ -80,7 +80,7 @@ def test_half_of_a_load_comes_after_the_fault() -> None:
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_stage_4_waits_for_an_api_that_finds_task_managers_late(monkeypatch: pytest.MonkeyPatch) -> None:
-    changed = Providers._changed
+    changed = Providers._update_addresses
     with private_world(stage("4"), IN_PROCESS, {**SCENARIO.settings, **SHARING_A_PROCESS}) as world:
         assert isinstance(world, InProcessWorld)
         world.fault("stop", "api-1")
@@ -90,7 +90,7 @@ def test_stage_4_waits_for_an_api_that_finds_task_managers_late(monkeypatch: pyt
             changed(providers, members)
 
         # Only the API starts again, so the agents still find new task-managers at once.
-        monkeypatch.setattr(Providers, "_changed", late)
+        monkeypatch.setattr(Providers, "_update_addresses", late)
         world.fault("start", "api-1")
         beats = [beat for beat in SCENARIO.beats if beat.id in ("door", "gate")]
         assert all(one.held for one in player(world, RecordingAudience()).play(beats))

@@ -14,7 +14,7 @@ from common.features.schedules.schedule import Schedule
 from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.process.tokens import Role
 from stage3_kafka.agent.heartbeat import LoadMeter
-from stage4_api.manager.cluster_state import _load
+from stage4_api.manager.cluster_state import _load_document
 from stage5_ops.access.tokens.store import TokenStore
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
@@ -33,7 +33,7 @@ def report_disk(system: Watched, percent_free: int) -> None:
     beat = Heartbeat("db1", "b", 1, 0, 0, 1, 0, 0, 0, 0, False, frozenset(), frozenset(), disk=(percent_free, 100))
     beat = replace(beat, disk_path=LoadMeter(1, Path("/srv/work/boot-1")).disk_path)
     received = Heartbeat.decode(beat_from_wire(beat_to_wire(beat), "db1", "b").encode())
-    system.cluster["loads"] = {"db1": _load(received, 0)}
+    system.cluster["loads"] = {"db1": _load_document(received, 0)}
 
 
 def test_the_problem_of_an_agents_disk_has_its_path_unless_the_agent_is_old(system: Watched) -> None:
