@@ -23,6 +23,8 @@ from tests.chaos.verdict import _recoveries
 from tests.support.journal import Journal
 from tests.support.shared_stage import stage_on_shared_servers
 
+pytestmark = pytest.mark.long
+
 HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed")
 """The faults that no other test injects into a whole system under load."""
 SMALL = (
@@ -31,7 +33,6 @@ SMALL = (
 )
 
 
-@pytest.mark.long
 @pytest.mark.timed(alone=True)
 def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     binary_of: Callable[[str], Path], plain_topics: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
@@ -65,7 +66,6 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 
 
 @pytest.mark.needs("root", "bwrap")
-@pytest.mark.long
 @pytest.mark.timed(alone=True)
 @pytest.mark.exhaustive
 def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation(tmp_path: Path) -> None:
@@ -78,7 +78,6 @@ def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_
 
 
 @pytest.mark.needs("root", "bwrap")
-@pytest.mark.long
 @pytest.mark.timed(alone=True)
 @pytest.mark.exhaustive
 def test_a_system_without_faults_reports_no_problem_and_no_warning() -> None:
@@ -88,7 +87,6 @@ def test_a_system_without_faults_reports_no_problem_and_no_warning() -> None:
     assert "messages\t0 of " in shown.stdout
 
 
-@pytest.mark.long
 def test_an_unknown_fault_is_refused_with_the_known_ones(binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
     shown = CliRunner().invoke(chaos, ["--stage", "2", "--profile", "embedded", "--only", "moon", "--faults", "1"])
@@ -142,7 +140,6 @@ class FailsOnce:
         return [Answer.REQUESTED]
 
 
-@pytest.mark.long
 def test_the_load_repeats_a_request_until_the_answer_is_known_and_logs_each_answer(tmp_path: Path) -> None:
     moody = FailsOnce()
     load = Load(moody, Journal(tmp_path), tmp_path / "calls", rate=200, seed=1)

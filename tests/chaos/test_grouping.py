@@ -1,6 +1,10 @@
 """The verdict of a chaos run stays readable with many violations."""
 
+import pytest
+
 from tests.chaos.grouping import grouped
+
+pytestmark = pytest.mark.long
 
 
 def test_many_equal_violations_are_counted_after_the_rare_ones() -> None:

@@ -11,6 +11,8 @@ from common.domain.task import Submission
 from common.service.client import Client, Refused
 from tests.client.backend import ApiBackend
 
+pytestmark = pytest.mark.long
+
 LARGE = 900_000
 
 

@@ -36,6 +36,7 @@ def repository(tmp_path: Path) -> Path:
     return top
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("selection", "expected"),
     [
@@ -53,6 +54,7 @@ def test_files_folders_and_patterns_are_selected(tmp_path: Path, selection: obje
     assert paths(selection, tmp_path) == expected
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("selection", "message"),
     [
@@ -84,6 +86,7 @@ def test_a_bad_link_is_refused(tmp_path: Path, name: str, target: str, message: 
         select([name], tmp_path / "root")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", [".", "pipe"])
 def test_a_special_file_is_refused(tmp_path: Path, name: str) -> None:
     os.mkfifo(tmp_path / "pipe")
@@ -91,6 +94,7 @@ def test_a_special_file_is_refused(tmp_path: Path, name: str) -> None:
         select([name], tmp_path)
 
 
+@pytest.mark.long
 def test_too_many_bytes_or_files_are_refused_before_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write(tmp_path, "data/a", "data/huge")
     os.truncate(tmp_path / "data/huge", 2**39)
@@ -102,6 +106,7 @@ def test_too_many_bytes_or_files_are_refused_before_reading(tmp_path: Path, monk
     (tmp_path / "data/huge").unlink()
 
 
+@pytest.mark.long
 def test_the_id_follows_the_executable_bit_but_no_other_metadata(tmp_path: Path) -> None:
     write(tmp_path, "a")
     before = select(["a"], tmp_path).bundle_id
@@ -112,6 +117,7 @@ def test_the_id_follows_the_executable_bit_but_no_other_metadata(tmp_path: Path)
     assert select(["."], tmp_path).bundle_id != before
 
 
+@pytest.mark.long
 def test_a_file_that_changes_after_its_selection_is_not_packed(tmp_path: Path) -> None:
     write(tmp_path, "a")
     selected = select(["a"], tmp_path)
@@ -123,6 +129,7 @@ def test_a_file_that_changes_after_its_selection_is_not_packed(tmp_path: Path) -
         selected.pack()
 
 
+@pytest.mark.long
 def test_scripts_that_would_not_start_get_a_warning(tmp_path: Path) -> None:
     write(tmp_path, "dos", text="#!/bin/sh\r\n")
     write(tmp_path, "data.csv", text="a\r\n")
@@ -134,6 +141,7 @@ def test_scripts_that_would_not_start_get_a_warning(tmp_path: Path) -> None:
     assert mode.startswith("plain: is not executable")
 
 
+@pytest.mark.long
 def test_outside_a_repository_hidden_files_and_packages_are_left_out(tmp_path: Path) -> None:
     write(tmp_path, "a.py", ".env", ".venv/x", "env/pyvenv.cfg", "__pycache__/a.pyc")
     assert paths(["."], tmp_path) == ["a.py"]
@@ -252,6 +260,7 @@ def test_a_gitignore_also_counts_outside_a_repository(tmp_path: Path) -> None:
     assert paths({"root": "src", "include": ["."]}, tmp_path) == ["a.py"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("exclusion", "left_out", "warning"),
     [
@@ -270,6 +279,7 @@ def test_an_exclusion_leaves_files_out(tmp_path: Path, exclusion: str, left_out:
     assert [warning in text for text in select([".", exclusion], tmp_path).warnings] == ([True] if warning else [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("selection", "message"),
     [
@@ -285,12 +295,14 @@ def test_exclusions_that_make_no_sense_are_refused(tmp_path: Path, selection: li
         select(selection, tmp_path)
 
 
+@pytest.mark.long
 def test_a_file_whose_name_begins_with_the_mark_is_still_sent(tmp_path: Path) -> None:
     write(tmp_path, "!a.txt", "a.txt", "!old/b.py")
     assert paths(["!a.txt"], tmp_path) == paths(["!*.txt"], tmp_path) == ["!a.txt"]
     assert paths(["!old/*.py", "a.txt"], tmp_path) == paths([".", "!!a.txt"], tmp_path) == ["!old/b.py", "a.txt"]
 
 
+@pytest.mark.long
 def test_links_neither_bring_excluded_files_back_nor_fail_in_an_excluded_folder(tmp_path: Path) -> None:
     write(tmp_path, "a.py", "private/key")
     (tmp_path / "key").symlink_to("private/key")
@@ -298,6 +310,7 @@ def test_links_neither_bring_excluded_files_back_nor_fail_in_an_excluded_folder(
     assert paths([".", "!private/"], tmp_path) == ["a.py"]
 
 
+@pytest.mark.long
 def test_an_sqlite_database_gets_a_warning_unless_it_is_only_read(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "seen.db")) as database:
         database.execute("create table seen (url)")
@@ -312,6 +325,7 @@ def test_an_sqlite_database_gets_a_warning_unless_it_is_only_read(tmp_path: Path
     assert select(["seen.db"], tmp_path).warnings == []
 
 
+@pytest.mark.long
 def test_a_dotenv_file_that_is_sent_with_its_folder_gets_a_warning(repository: Path) -> None:
     write(repository, ".gitignore", "src/.env.example")
     (warning,) = select(["src"], repository).warnings

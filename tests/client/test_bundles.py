@@ -27,6 +27,8 @@ from tests.client.backend import ApiBackend
 from tests.stage2.conftest import StoppedClock
 from tests.tools.cli.test_console import Terminal
 
+pytestmark = pytest.mark.long
+
 Command = Callable[[str], Result]
 
 
@@ -64,7 +66,6 @@ def test_selections_are_replaced_at_each_level_and_nowhere_else() -> None:
     assert written == job(["a"])
 
 
-@pytest.mark.long
 def test_each_call_uploads_its_files(dts: Any) -> None:
     task = {"content": "true"}
     (submitted,) = dts.submit_all([{**task, "files": [Path("b")]}])
@@ -121,13 +122,11 @@ def test_an_upload_that_gets_nowhere_ends_and_never_suggests_that_a_task_exists(
         send_pieces(select(["a"]), unanswered, None)
 
 
-@pytest.mark.long
 def test_without_an_archive_files_are_refused_with_the_reason() -> None:
     with ExitStack() as cleanup, Client(ApiBackend(cleanup).url) as dts, pytest.raises(Rejected, match="archive"):
         dts.submit("true", files=["a"])
 
 
-@pytest.mark.long
 def test_include_sends_files_from_the_current_directory(command: Command, client: Any) -> None:
     Path("run.sh").touch()
     Path("requirements.txt").touch()
@@ -141,7 +140,6 @@ def test_include_sends_files_from_the_current_directory(command: Command, client
         assert advice in command(f"submit {options} true").stderr
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "text"),
     [

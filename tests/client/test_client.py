@@ -30,6 +30,8 @@ from common.service.client import Client, Refused
 from dts_tools.lab.until import until
 from tests.client.backend import ApiBackend
 
+pytestmark = pytest.mark.long
+
 
 @dataclass
 class ScriptedServer:
@@ -327,7 +329,6 @@ def test_an_invalid_address_is_refused_before_any_request(url: str) -> None:
         Client(url)
 
 
-@pytest.mark.long
 def test_a_hundred_threads_share_one_client(client: Client) -> None:
     made: list[str] = []
     threads = [threading.Thread(target=lambda: made.append(client.submit("true").task_id)) for _ in range(100)]

@@ -13,6 +13,8 @@ from dts_client.errors import InvalidTask
 from dts_client.http import Http
 from dts_client.options import Options, StepOptions, json_name
 
+pytestmark = pytest.mark.long
+
 VALUES: dict[str, Any] = dict.fromkeys(Options.__optional_keys__ | StepOptions.__optional_keys__, "written")
 VALUES |= {"files": "sha256:0", "retry_on": ["OSError"]}
 WAYS: dict[str, Callable[[Client, Any], object]] = {
@@ -70,7 +72,6 @@ def test_the_spellings_that_the_warnings_name_get_none(recording: Client) -> Non
         recording.submit_workflow(submittable(json.dumps).step(1).after(function.step("1")).options(when="failure"))
 
 
-@pytest.mark.long
 def test_django_counts_from_the_priority_in_its_options_and_warns_of_misplaced_ones() -> None:
     ended = subprocess.run([sys.executable, "-c", DJANGO], capture_output=True, text=True, check=True)
     assert ended.stdout.split() == ["0", "6", "7", "8", "9"]

@@ -19,6 +19,8 @@ from dts_client.outcomes import raised
 from dts_client.status import Raised
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 SHOP = """
 import os
 from dts_client import submittable
@@ -107,7 +109,6 @@ def shop(tmp_path: Path) -> dict[str, Any]:
     return {"type": "CALL", "retry_delay": 0, "files": {"root": tmp_path, "include": ["shop.py", "requirements.txt"]}}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", [pytest.param(way, marks=NEEDS_SANDBOX if way == "sandbox" else ()) for way in WAYS])
 def test_another_exception_ends_the_retries_and_arrives_masked(admin: Client, shop: dict[str, Any], way: str) -> None:
     admin.put_secret("card", "XYZXYZ-XYZXYZ", any_task=True)
@@ -123,14 +124,12 @@ def test_another_exception_ends_the_retries_and_arrives_masked(admin: Client, sh
     assert admin.result_of(task, 120) == "paid"
 
 
-@pytest.mark.long
 def test_the_exception_of_an_earlier_attempt_is_not_reported(admin: Client, shop: dict[str, Any]) -> None:
     with pytest.raises(TaskFailed, match="exit code 3") as caught:
         admin.result_of(admin.submit("shop:leave", retries=1, **shop), 120)
     assert caught.value.type == ""
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", ["worker", "project"])
 def test_a_task_that_lacks_the_decorators_options_gets_a_warning(admin: Client, shop: dict[str, Any], way: str) -> None:
     def warning(**fields: Any) -> str:

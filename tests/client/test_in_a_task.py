@@ -29,12 +29,14 @@ def url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
         yield ApiBackend(cleanup, api_token=TOKEN).url
 
 
+@pytest.mark.long
 def test_outside_a_task_a_client_needs_an_address_at_once(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("DTS_BOOT", raising=False)
     with pytest.raises(BadSetting, match=r"set one like http://127.0.0.1:8080, or run `dts login URL`$"):
         client()
 
 
+@pytest.mark.long
 def test_a_task_without_the_option_gets_advice_at_its_first_request(client: Any, url: str) -> None:
     with client() as dts, pytest.raises(BadSetting, match=ADVICE):
         dts.submit("true")
@@ -42,6 +44,7 @@ def test_a_task_without_the_option_gets_advice_at_its_first_request(client: Any,
         dts.submit("true")
 
 
+@pytest.mark.long
 def test_a_client_from_before_the_call_sends_the_current_token(
     client: Any, url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,6 +78,7 @@ def test_the_token_of_an_attempt_goes_to_no_other_server(
     assert sent == [None] * 6
 
 
+@pytest.mark.long
 def test_a_parent_waits_a_minute_for_its_server(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = SkippingClock()
     monkeypatch.setenv("DTS_BOOT", "boot-1")

@@ -22,6 +22,8 @@ from tests.client.test_failures import NEEDS_SANDBOX, WAYS
 from tests.stage5.agents.joined.servers import Site
 from tests.support.task_driver import millis
 
+pytestmark = pytest.mark.long
+
 DATE = "Sun, 06 Nov 1994 08:49:37 GMT"
 AT = 784_111_777
 BANK = "import dts_client\nasync def charge(): raise dts_client.RetryAfter(0.3)"
@@ -139,7 +141,6 @@ def test_it_uses_up_retries_in_the_test_mode() -> None:
         charge.submit().get()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", [pytest.param(way, marks=NEEDS_SANDBOX if way == "sandbox" else ()) for way in WAYS])
 def test_a_function_is_retried_at_its_time_until_no_retry_is_left(site: Site, tmp_path: Path, way: str) -> None:
     (tmp_path / "bank.py").write_text(BANK)

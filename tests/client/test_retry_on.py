@@ -17,6 +17,8 @@ from django.db import OperationalError
 from dts_client.outcomes import raised
 from dts_tools.lab.ports import LOOPBACK
 
+pytestmark = pytest.mark.long
+
 
 class MayBeChargedError(Exception):
     pass

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.long
+
 Run = Callable[..., list[str]]
 APPLICATION = {
     "tasks.py": """
@@ -75,7 +77,6 @@ def test_a_process_sends_its_old_files_until_it_restarts(run: Run) -> None:
     assert run("import tasks; send()") == [ALL_NEW]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("program", "sent"),
     [
@@ -101,13 +102,11 @@ def test_the_earlier_files_are_sent_only_if_an_imported_one_differs(run: Run, pr
     assert run(f"import tasks; {program}") == sent
 
 
-@pytest.mark.long
 def test_a_link_to_a_new_release_does_not_change_what_is_sent(run: Run, tmp_path: Path) -> None:
     program = "import tasks; sh('cp -r . ../v2; ln -sfn v2 ../current'); send(); pull('../v2/*'); send()"
     assert run(program, ROOT=str(tmp_path / "current")) == ["old", "old warned"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("program", "file"),
     [
@@ -128,12 +127,10 @@ def test_a_process_without_a_copy_of_its_code_asks_for_a_restart(run: Run, progr
     assert "Restart the process" in error
 
 
-@pytest.mark.long
 def test_a_module_that_was_written_before_its_import_is_sent(run: Run) -> None:
     assert run("pull(); import views; import tasks; send()") == [ALL_NEW]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("start", "sent"),
     [
@@ -154,19 +151,16 @@ def test_a_module_from_before_the_client_must_be_older_than_its_import(
 
 
 @pytest.mark.needs("git")
-@pytest.mark.long
 def test_a_template_that_was_once_deployed_alone_stays_with_its_code(run: Run) -> None:
     program = "import tasks; sh('echo older > data.txt; git add .'); send(); pull(); sh('git add .'); send()"
     written = "sh('sleep .05; echo new > data.txt'); send()"
     assert run(f"sh('git init -q'); {program}; {written}") == ["old", "old warned", "data.txt warned"]
 
 
-@pytest.mark.long
 def test_a_missing_file_is_still_an_error(run: Run) -> None:
     assert "'data.txt' matches no file" in run("import tasks; sh('rm data.txt'); send()")[0]
 
 
-@pytest.mark.long
 def test_the_backend_for_django_sends_the_old_files_too(run: Run, tmp_path: Path) -> None:
     (tmp_path / "v1/tasks.py").write_text(
         "from dts_client.django import base\n@base.task\ndef charge():\n    return 'old'\n"
@@ -179,14 +173,12 @@ import tasks; pull(); send(tasks.charge.enqueue)
     assert run(program) == ["old warned"]
 
 
-@pytest.mark.long
 def test_an_edited_script_sends_the_data_that_it_has_just_written(run: Run, tmp_path: Path) -> None:
     (tmp_path / "v1/script.py").write_text(PROGRAM + "import tasks; pull('tasks.py data.txt'); send()")
     # The script has the word "new" from the start.
     assert run("os.execv(sys.executable, [sys.executable, 'script.py'])") == ["data.txt script.py warned"]
 
 
-@pytest.mark.long
 def test_the_warning_names_the_data_files_that_are_held_back(run: Run) -> None:
     program = "import tasks; pull(); warnings.warn = lambda text, *_, **__: print(text); send()"
     assert run(program)[0].startswith("data.txt, tasks.py changed")

@@ -13,6 +13,8 @@ from dts_client import Answer, Client, Status
 from dts_client.errors import BadSetting, InvalidTask, Rejected
 from tests.client.backend import ApiBackend
 
+pytestmark = pytest.mark.long
+
 
 def modules_after(code: str) -> set[str]:
     """Return the top-level packages that a new Python process has loaded after running `code`."""

@@ -22,6 +22,8 @@ from tests.client.backend import ApiBackend
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.support.doc_pages import ROOT, between
 
+pytestmark = pytest.mark.long
+
 LATER = datetime(2099, 1, 7, 7, tzinfo=ZoneInfo("Europe/Berlin"))
 EARLIER = datetime(2026, 11, 1, tzinfo=UTC)
 NO_TIME = timedelta()
@@ -200,7 +202,6 @@ def test_every_method_is_compared() -> None:
 
 
 @pytest.mark.parametrize("name", CALLS)
-@pytest.mark.long
 def test_a_call_has_the_same_effect_and_returns_the_same_unless_documented(
     name: str, backend: ApiBackend, dumps: Dumps, tmp_path: Path
 ) -> None:

@@ -6,6 +6,8 @@ import urllib3
 from dts_client import Client, Refused
 from tests.client.backend import ApiBackend
 
+pytestmark = pytest.mark.long
+
 TASKS = {"build": {"content": "make"}, "test": {"content": "make test", "needs": ["build"]}}
 
 

@@ -1,5 +1,6 @@
 """The typed answers have the fields that the OpenAPI document describes."""
 
+import pytest
 from pydantic import BaseModel
 
 from common.features.audit.entry import AuditDocument
@@ -19,6 +20,8 @@ from stage5_ops.automation.approvals.answers import CoveredTask, RequestDocument
 from stage5_ops.automation.approvals.routes import ApprovalRequest, ApprovedCommand
 from stage5_ops.history.artifacts.documents import Artifacts
 from stage5_ops.history.log_search.routes import OutputMatch, OutputMatches
+
+pytestmark = pytest.mark.long
 
 
 def keys_of(model: type[BaseModel]) -> set[str]:

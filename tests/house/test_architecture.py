@@ -3,7 +3,11 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from common.domain.status import FINAL, TRANSITIONS, Status
+
+pytestmark = pytest.mark.long
 
 PAGE = Path(__file__).parents[2] / "docs" / "architecture.md"
 

@@ -10,6 +10,8 @@ import pytest
 
 from tests.support.doc_pages import ROOT, between
 
+pytestmark = pytest.mark.long
+
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
 PAGES = sorted(page for top in (".", "common", "docs/**", "stage*_*") for page in ROOT.glob(f"{top}/*.zh-CN.md"))
 CATALOGUES = sorted(

@@ -3,6 +3,8 @@
 from pkgutil import resolve_name
 from typing import TypeVar
 
+import pytest
+
 from common.features.admission import admit
 from common.features.audit import store as audit
 from common.features.operations.declarations import operations_of
@@ -43,6 +45,8 @@ from stage5_ops.system.problems.project_view import project_overview
 from stage5_ops.system.problems.store import stuck_ids
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.support.hooks import hook_targets
+
+pytestmark = pytest.mark.long
 
 T = TypeVar("T")
 

@@ -3,11 +3,14 @@
 import re
 import tomllib
 
+import pytest
 import yaml
 
 from common.process.logs import FIELDS
 from dts_tools.demo.engine.log_lines import OWN
 from tests.support.doc_pages import ROOT, between
+
+pytestmark = pytest.mark.long
 
 PAGE = ROOT / "docs" / "reference" / "log-format.md"
 

@@ -9,6 +9,8 @@ from common.domain.messages import Heartbeat, LogUpdate, StatusUpdate, decode_or
 from stage2_zk.scheduler.live_agents import _candidate_from_registration
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 EXAMPLES = dict(
     re.findall(
         r"<!-- example: (\w+) -->\n```json\n(.*?)```", (ROOT / "docs/reference/messages.md").read_text(), re.DOTALL

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.long
+
 DTS = Path(sys.executable).with_name("dts")
 
 
@@ -32,7 +34,6 @@ def stage(folder: Path) -> Iterator[Path]:
     run(folder, DTS, "down")
 
 
-@pytest.mark.long
 def test_a_stage_starts_despite_modules_with_the_same_names(stage: Path) -> None:
     up = run(stage, DTS, "up", "2", "-d", DTS_EXECUTORS='{"MINE": "mine:Mine"}')
     assert up.returncode == 0, up.stderr
@@ -40,7 +41,6 @@ def test_a_stage_starts_despite_modules_with_the_same_names(stage: Path) -> None
     assert (done.stdout, done.returncode) == ("from here\n", 0), done.stderr
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     "package",
     [

@@ -11,6 +11,8 @@ import pytest
 
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 USED = {
     "stage4_api/api/server.py": {
         "gunicorn.workers.gthread": "_DEFER",
@@ -76,7 +78,6 @@ def test_the_library_still_has_the_private_part(owner: str, name: str) -> None:
         assert re.search(rf"self\.{name}\b", code_of(owner)), "the library does not call it any more"
 
 
-@pytest.mark.long
 def test_only_the_listed_files_use_private_parts_and_only_the_listed_ones() -> None:
     """If this fails: move the use to the library's file, and add its name to USED.
 

@@ -12,6 +12,8 @@ from uv import find_uv_bin
 
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 
 def test_an_old_python_is_reported_with_the_required_version(tmp_path: Path) -> None:
     _program(tmp_path / "python3", "echo 3.9.2")

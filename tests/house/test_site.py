@@ -19,6 +19,8 @@ from dts_tools.manual.recordings import record_demos
 from dts_tools.manual.site import extend_pages
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 
 def test_the_index_lists_every_page_once() -> None:
     listed = [(ROOT / "docs" / page.path).resolve() for pages in manual.groups().values() for page in pages]

@@ -10,6 +10,8 @@ from redis.commands.core import CoreCommands
 
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 EXCEPTIONS = {}
 """The modules that send commands although they are no stores, and why."""
 

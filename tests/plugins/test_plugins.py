@@ -23,6 +23,8 @@ from tests.support.needs import require
 from tests.support.servers import RedisServer
 from tests.upgrade.releases import RELEASES
 
+pytestmark = pytest.mark.long
+
 DTS = str(Path(sys.executable).with_name("dts"))
 WIKI = "https://example.com/wiki"
 
@@ -44,7 +46,6 @@ def run(environ: Mapping[str, str], *argv: str) -> "subprocess.CompletedProcess[
     return subprocess.run(argv, env=inherited | environ, capture_output=True, text=True, timeout=WITHIN, check=False)
 
 
-@pytest.mark.long
 def test_the_command_of_a_plug_in_runs_its_script_and_is_audited(redis_at: RedisServer, tmp_path: Path) -> None:
     environ = install(tmp_path) | {"DTS_REDIS_URL": redis_at.url, "DTS_NAMESPACE": "team:"}
     assert run(environ, DTS, "bookmark", "wiki", WIKI).stdout == "OK\n"
@@ -53,7 +54,6 @@ def test_the_command_of_a_plug_in_runs_its_script_and_is_audited(redis_at: Redis
     assert "bookmark.put" in str(redis.xrange("team:audit"))
 
 
-@pytest.mark.long
 def test_the_doctor_knows_the_keys_of_a_plug_in(redis_at: RedisServer, tmp_path: Path) -> None:
     redis = redis_at.client()
     redis.hset("bookmark:good", "url", WIKI)
@@ -64,7 +64,6 @@ def test_the_doctor_knows_the_keys_of_a_plug_in(redis_at: RedisServer, tmp_path:
     assert "bookmark:good" not in report
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("written_for", ["today", "0.5.0"])
 def test_a_plug_in_is_used_by_command_api_and_console(redis_at: RedisServer, tmp_path: Path, written_for: str) -> None:
     if written_for in RELEASES:

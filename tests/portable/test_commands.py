@@ -16,6 +16,8 @@ from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.doc_pages import ROOT
 from tests.support.macos import run_on_macos
 
+pytestmark = pytest.mark.long
+
 FILES = {
     "job.yaml": "jobId: greet\ntask: {content: echo hello}\n",
     "flow.yaml": "tasks:\n  first: {content: exit 1}\n",
@@ -202,7 +204,6 @@ def test_an_agent_says_that_it_needs_linux_before_it_looks_for_redis(tmp_path: P
     assert "An agent needs Linux, and this is macOS. Run it in the dev container" in done.stderr
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_client_commands_and_the_client_work_with_a_server_on_linux(tmp_path: Path) -> None:
     for name, text in FILES.items():
@@ -221,7 +222,6 @@ def test_the_client_commands_and_the_client_work_with_a_server_on_linux(tmp_path
     assert done.stdout.strip() == "hi", done.stderr
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_redis_of_dts_infra_starts_serves_commands_and_stops(tmp_path: Path) -> None:
     lines = list(WITH_A_REDIS.items())
@@ -235,7 +235,6 @@ def test_a_redis_of_dts_infra_starts_serves_commands_and_stops(tmp_path: Path) -
     assert "Stopped redis" in stopped["infra down --delete-data"]
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_commands_without_a_server_work(tmp_path: Path) -> None:
     assert_exit_codes(ALONE, tmp_path)

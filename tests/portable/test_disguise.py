@@ -3,7 +3,11 @@
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.support.macos import run_on_macos
+
+pytestmark = pytest.mark.long
 
 LINUX_ONLY = [
     "open('/proc/self/stat')",

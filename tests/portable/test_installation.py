@@ -16,6 +16,8 @@ from common.transports.redis.binary import wheel_binary
 from tests.support.doc_pages import ROOT
 from tests.support.macos import run_on_macos
 
+pytestmark = pytest.mark.long
+
 MACHINES = {
     ("darwin", "arm64"): list(tags.mac_platforms((14, 0), "arm64")),
     ("darwin", "x86_64"): list(tags.mac_platforms((14, 0), "x86_64")),

@@ -13,6 +13,8 @@ from simulation.redis.client import script_name
 from simulation.redis.server import SimulatedRedisServer
 from simulation.threads import now
 
+pytestmark = pytest.mark.long
+
 KEYS, NAMES = ("a", "b", "c"), ("x", "y", "z", "10")
 RANKS, SCORES = ("0", "1", "-1", "-2", "5"), ("1", "2.5", "-3", "10")
 LIMITS = ("-inf", "+inf", "(1", "2.5", "(2.5", "10")
@@ -74,7 +76,6 @@ def simulated() -> SimulatedRedisServer:
     return SimulatedRedisServer("redis")
 
 
-@pytest.mark.long
 def test_every_command_answers_a_script_as_in_redis(redis: Redis, simulated: SimulatedRedisServer) -> None:
     random = Random(7)
     for number in range(6000):

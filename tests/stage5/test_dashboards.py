@@ -13,6 +13,8 @@ from stage5_ops.monitoring.dashboards.definitions import BOARDS, text
 from tests.stage5.metric_catalogue import all_metrics, missing_at_start
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 FOLDER = ROOT / "stage5_ops" / "monitoring" / "dashboards"
 RECORDED = {
     rule["record"]

@@ -19,6 +19,8 @@ from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.stage5.deployment_files import DEPLOY, ROLES, SETTINGS, documents, filled, loaded, unit, unknown, variables
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 COMPOSE = documents(DEPLOY / "compose.yaml")[0]
 OURS = {name: one for name, one in COMPOSE["services"].items() if str(one.get("image", "")).startswith("dts:")}
 UNITS = sorted((DEPLOY / "systemd").glob("*.service"))
@@ -86,7 +88,6 @@ def test_files_mounted_by_compose_exist() -> None:
             assert there, (name, mount)
 
 
-@pytest.mark.long
 def test_the_steps_in_compose_create_its_files_outside_of_the_checkout(tmp_path: Path) -> None:
     steps = re.findall(r"^#   (.*)", (DEPLOY / "compose.yaml").read_text(), re.MULTILINE)
     script = "\n".join(step for step in steps if "docker" not in step)

@@ -26,6 +26,8 @@ from stage5_ops.monitoring.configuration import MonitoringAddresses, speed_up, w
 from stage5_ops.monitoring.servers import PROGRAMS, find_program
 from tests.support.servers import FakeRedisServer
 
+pytestmark = pytest.mark.long
+
 SITE = MonitoringAddresses("http://api.internal:8000", "t0k3n", "127.0.0.1:1111", "127.0.0.1:2222", hurry=10)
 
 
@@ -47,7 +49,6 @@ def test_without_a_stage_it_says_what_to_start() -> None:
     assert "`dts up 5 -d` starts one" in told
 
 
-@pytest.mark.long
 def test_an_unavailable_api_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DTS_API_URL", "http://127.0.0.1:1")
     code, told = _monitor()

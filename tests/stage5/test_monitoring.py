@@ -17,6 +17,8 @@ from tests.stage5.conftest import ProgramOf
 from tests.stage5.metric_catalogue import all_metrics
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 FILES = ROOT / "stage5_ops" / "monitoring"
 RUNBOOKS = ROOT / "docs" / "runbooks.md"
 RULES = [rule for group in yaml.safe_load((FILES / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
@@ -53,7 +55,6 @@ def test_inhibit_rules_name_existing_alerts() -> None:
     assert named <= set(NAMES)
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_each_alert_fires_only_during_its_problem(program_of: ProgramOf, files: Path) -> None:
     assert "SUCCESS" in _ran(files, program_of("promtool"), "test", "rules", "alerts_test.yml")

@@ -13,6 +13,8 @@ import pytest
 
 from stage5_ops.monitoring.receiver import AlertReceiver
 
+pytestmark = pytest.mark.long
+
 Post = Callable[[bytes], int]
 FIRING = {
     "status": "firing",

@@ -27,6 +27,8 @@ from stage3_kafka.compatibility import HeardInbox, ManagerBoot
 from stage5_ops.compatibility import Glance
 from tests.support.servers import RedisServer
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def settings(redis_at: RedisServer, tmp_path: Path) -> Settings:

@@ -9,6 +9,8 @@ from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.model import Job
 
+pytestmark = pytest.mark.long
+
 CALL: dict[str, Any] = {
     "name": "all", "type": "CALL", "content": "shop:charge", "args": [1], "kwargs": {"b": 2, "a": 1},
     "env": {"B": "2", "A": "1"}, "timeout": 5, "retries": 2, "retryDelay": 3, "maxRetryDelay": 9, "backoff": "fixed",

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.result import success
 from dts_tools.doctor.history.fault_periods import FaultPeriods
@@ -11,6 +13,8 @@ from tests.chaos.messages.rule import Facts, Message, missing_messages
 from tests.stage5.automation.notifications import conftest
 from tests.stage5.automation.notifications.test_failing_jobs import OPS, Site
 from tests.support.journal import Journal
+
+pytestmark = pytest.mark.long
 
 harness = conftest.harness
 

@@ -9,6 +9,8 @@ from dts_tools.doctor.history.fault_periods import FaultPeriods
 from tests.chaos.messages.outcomes import was_repeated
 from tests.chaos.messages.rule import Absence, Facts, Message, Outcome, missing_messages, wrong_messages
 
+pytestmark = pytest.mark.long
+
 LOST = Message("problem", "agent-lost:db", at=110, arrived=111, since=103, names=["backup"])
 BACK = Message("resolved", "agent-lost:db", at=150, arrived=157)
 AWAY = Absence("db", begun=100, lost=103, holds_up=["backup"])

@@ -15,6 +15,8 @@ from tests.chaos.redundant.promises import Outage, long_pauses, needless_repeats
 from tests.chaos.redundant.work import Probe
 from tests.support.networks import inside, new_network
 
+pytestmark = pytest.mark.long
+
 SILENCES = ("zookeeper frozen", "kafka cut off", "manager frozen", "sentinel cut off")
 """A failover of Redis is not among them: together with a stall of the machine, it would outlast the agents' leases."""
 BROKER_OUTAGE = Outage(FaultKind("kafka", "kill"), "kafka-1", begun=100, recovered=150)

@@ -2,11 +2,15 @@
 
 from collections import Counter
 
+import pytest
+
 from dts_client import Status
 from tests.chaos.teams.approvals import Decisions, wrong_decisions
 from tests.chaos.teams.calendars import runs_on_holidays
 from tests.chaos.teams.hooks import wrong_runs
 from tests.chaos.teams.late_runs import wrong_reports
+
+pytestmark = pytest.mark.long
 
 
 def test_a_run_must_end_as_its_confirmed_decision_says() -> None:

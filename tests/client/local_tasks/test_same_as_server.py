@@ -15,6 +15,8 @@ from dts_client.testing import LocalTasks
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 
 def step_in_two_workflows(shop: Any) -> Any:
     first = shop.share.step(2)
@@ -251,7 +253,6 @@ def test_a_handle_asks_no_server_after_its_test(shop: Any) -> None:
     assert call.status == "PENDING"
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_server_gives_the_same_outcomes(shop: Any, site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DTS_API_URL", site.url)

@@ -26,6 +26,8 @@ from tests.client.typed_values import orders
 from tests.client.typed_values.orders import Mode, Order, Point, State
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 ORDER = Order(UUID(int=7), Decimal("1.10"))
 AT = datetime(2026, 10, 24, 12, tzinfo=ZoneInfo("Europe/Berlin"))
 PAID = (Order(ORDER.id, Decimal("2.20"), State.PAID, [ORDER]), AT.replace(day=25))
@@ -67,7 +69,6 @@ def test_values_keep_their_types_in_the_test_mode() -> None:
         check_calls(client)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("options", [{}, {"reuse": True}], ids=str)
 def test_values_keep_their_types_on_a_server(site: Site, options: dict[str, Any]) -> None:
     with Client(site.url, token=site.server.token) as client:
@@ -80,7 +81,6 @@ def test_values_keep_their_types_on_a_server(site: Site, options: dict[str, Any]
         check_calls(client, files=FILES, **options)
 
 
-@pytest.mark.long
 def test_a_job_keeps_typed_arguments_and_the_value_of_a_command_is_never_decoded(site: Site) -> None:
     with Client(site.url, token=site.server.token) as client:
         client.put_job("typed-pay", task=submittable(files=FILES)(orders.pay).step(ORDER, at=AT))
@@ -89,7 +89,6 @@ def test_a_job_keeps_typed_arguments_and_the_value_of_a_command_is_never_decoded
         assert client.result_of(command, 120) == LIKE_A_MARK
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("reuse", [False, True])
 def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: Site, reuse: bool) -> None:
     report = submittable(files=FILES, reuse=reuse)(orders.report)

@@ -18,6 +18,8 @@ from common.executors.warm.protocol import SAFE
 from dts_tools.lab.until import until
 from tests.common.executors.conftest import Attempt, task_of
 
+pytestmark = pytest.mark.long
+
 IMPORTED_HERE = "\nimport os\nPID = os.getpid()\ndef imported_here():\n    return PID == os.getpid()\n"
 VARIABLES = "import os\ndef get(*names):\n    return [os.environ.get(name) for name in names]\n"
 

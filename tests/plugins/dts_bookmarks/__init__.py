@@ -1,1 +1,1 @@
-"""Bookmarks: names for links. The example of a plug-in in CONTRIBUTING.md."""
+"""Bookmarks: names for links. The example of a plug-in in docs/recipes.md."""

@@ -11,6 +11,8 @@ from stage5_ops.agents.output.poller import PacePoller
 from stage5_ops.agents.output.store import PaceStore
 from tests.stage3.conftest import BusLeaderHarness
 
+pytestmark = pytest.mark.long
+
 
 class Printing(BusLeaderHarness):
     """agent-1 runs a task, and as many other agents print as a small fleet has."""

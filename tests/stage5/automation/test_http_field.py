@@ -18,6 +18,8 @@ from common.service.diff import changed_fields
 from common.store.tasks import TaskStore
 from tests.stage5.automation.advice.following import messages_for, read
 
+pytestmark = pytest.mark.long
+
 URL = "url: 'https://billing/settle'"
 DAY = "params: {day: {type: date, default: today}}\n"
 

@@ -13,6 +13,8 @@ from stage5_ops.base.agent_api.protocol import STOPPING
 from stage5_ops.console.caching_service import IN_TROUBLE, WITHIN
 from tests.stage5.console.conftest import CALM, Browser, ConsoleBackend, MakeApi
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def scan(backend: ConsoleBackend) -> None:
@@ -87,7 +89,6 @@ class Frozen:
         return call
 
 
-@pytest.mark.long
 def test_while_nothing_answers_pages_show_old_data_in_time_and_say_so(
     make_api: MakeApi, backend: ConsoleBackend
 ) -> None:

@@ -16,6 +16,8 @@ from dts_tools.lab.until import until
 from stage5_ops.console.alerts import firing_alerts
 from tests.stage5.console.conftest import MakeApi
 
+pytestmark = pytest.mark.long
+
 
 def alert(name: str, severity: str, state: str = "firing") -> dict[str, Any]:
     return {

@@ -12,6 +12,8 @@ from stage5_ops.system.pages.audit_sentences import known_verbs
 from tests.stage5.automation.jobs.console.sample_jobs import allow_jobs
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
+pytestmark = pytest.mark.long
+
 
 def rows(page: str) -> list[list[str]]:
     """Return the sentences of each row."""

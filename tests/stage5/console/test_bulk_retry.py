@@ -25,6 +25,8 @@ from tests.stage4.api.conftest import ApiClient
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def backend(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> ConsoleBackend:

@@ -9,6 +9,8 @@ from common.process.catalogue import read_catalogue
 from stage5_ops.console import catalogue
 from stage5_ops.console.catalogue import LANGUAGES, load_catalogue
 
+pytestmark = pytest.mark.long
+
 PACKAGE = Path(catalogue.__file__).parent
 LITERAL = re.compile(r"""["']([a-z-]+(?:\.[A-Za-z_-]+)+)["']""")
 MADE = (

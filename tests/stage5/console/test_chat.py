@@ -62,6 +62,7 @@ def fail(backend: ConsoleBackend, name: str) -> None:
     backend.ends(backend.run(name), failure(Reason.EXIT_CODE, "exit code 3", exit_code=3))
 
 
+@pytest.mark.long
 def test_a_saved_chat_gets_a_test_and_failures_until_it_is_removed(
     backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
 ) -> None:
@@ -82,11 +83,13 @@ def test_a_saved_chat_gets_a_test_and_failures_until_it_is_removed(
     assert [body["type"] for body in chat.said] == ["test", "task.failed", "task.failed"]
 
 
+@pytest.mark.long
 def test_it_is_edited_where_its_url_is_checked(browser: Browser, chat: WebhookReceiver) -> None:
     browser.post(PAGE, url=chat.url)
     assert 'href="/notifications#chat" aria-label="Edit: dts.chat"' in browser.get("/secrets").text
 
 
+@pytest.mark.long
 def test_tasks_can_not_read_it(backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver) -> None:
     browser.post(PAGE, url=chat.url)
     task = TaskSpec.model_validate({"content": "true", "secrets": {"URL": "dts.chat"}})
@@ -94,6 +97,7 @@ def test_tasks_can_not_read_it(backend: ConsoleBackend, browser: Browser, chat: 
         check_secrets(backend.store, [(task, "report")], Rejected, "default")
 
 
+@pytest.mark.long
 def test_the_rules_for_networks_hold(backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver) -> None:
     manager = Manager(backend, notify_networks=())
     saved = browser.post(PAGE, url=chat.url)
@@ -109,6 +113,7 @@ def test_the_rules_for_networks_hold(backend: ConsoleBackend, browser: Browser, 
     assert "notifications-failing" not in [problem.kind for problem in found]
 
 
+@pytest.mark.long
 def test_it_gets_the_failures_of_a_project_without_a_receiver(
     backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
 ) -> None:
@@ -122,6 +127,7 @@ def test_it_gets_the_failures_of_a_project_without_a_receiver(
     assert [body["data"]["project"] for body in chat.said if body["type"] == "task.failed"] == ["shop"]
 
 
+@pytest.mark.long
 def test_the_setting_replaces_it(backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver) -> None:
     browser.post(PAGE, url=f"{chat.url}&from=console")
     Manager(backend, notify_url=f"{chat.url}&from=setting").send()
@@ -143,12 +149,14 @@ def test_a_wrong_url_or_a_connection_without_tls_saves_nothing(browser: Browser,
     assert ("without TLS" in page, "No chat is saved" in page) == (True, True)
 
 
+@pytest.mark.long
 def test_a_test_says_that_it_waits_for_a_hold(browser: Browser, backend: ConsoleBackend, chat: WebhookReceiver) -> None:
     finds(backend, Problem(ProblemKind.ON_HOLD, "", "On hold.", "Resume it."))
     Manager(backend)
     assert "The test waits" in browser.followed(browser.post(PAGE, url=chat.url)).text
 
 
+@pytest.mark.long
 def test_the_list_names_a_run_by_its_job_and_marks_a_combined_message(
     backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
 ) -> None:
@@ -164,6 +172,7 @@ def test_the_list_names_a_run_by_its_job_and_marks_a_combined_message(
     assert "as part of another message" in browser.get("/notifications?project=").text
 
 
+@pytest.mark.long
 def test_a_private_address_is_explained_in_the_words_of_the_console(
     backend: ConsoleBackend, browser: Browser, chat: WebhookReceiver
 ) -> None:

@@ -44,6 +44,7 @@ def stored(backend: ConsoleBackend) -> dict[str, Any]:
     return {schedule["scheduleId"]: schedule for schedule in backend.service.schedules(1000)[0]}
 
 
+@pytest.mark.long
 def test_lines_are_stored_after_the_preview_and_only_once(browser: Browser, backend: ConsoleBackend) -> None:
     assert "02:30" in preview(browser).text
     assert stored(backend) == {}
@@ -64,6 +65,7 @@ def test_only_what_the_preview_showed_is_imported(browser: Browser, backend: Con
     assert stored(backend)["backup"]["task"]["content"] == "date"
 
 
+@pytest.mark.long
 def test_the_advice_for_an_edited_line_and_a_second_machine_works(browser: Browser, backend: ConsoleBackend) -> None:
     paste(browser)
     edited = "45 2 * * * /opt/backup"
@@ -83,6 +85,7 @@ def test_a_schedule_from_a_file_is_not_replaced(browser: Browser, backend: Conso
     assert 'name="confirmed"' not in page
 
 
+@pytest.mark.long
 def test_among_several_machines_none_is_preselected(browser: Browser, backend: ConsoleBackend) -> None:
     backend.agent("db1")
     assert '<option value="db1" selected>' in browser.get("/crontab").text
@@ -90,6 +93,7 @@ def test_among_several_machines_none_is_preselected(browser: Browser, backend: C
     assert '<option value="" selected>Choose' in browser.get("/crontab").text
 
 
+@pytest.mark.long
 def test_notes_are_written_for_the_form_and_repeat_no_password(browser: Browser) -> None:
     english = preview(browser, text=ODD, format="user").text.partition("<tbody>")[2]
     assert "MYSQL_PASSWORD looks like a password" in english
@@ -100,6 +104,7 @@ def test_notes_are_written_for_the_form_and_repeat_no_password(browser: Browser)
     assert re.findall(r"\b(?:the|is|has|it)\b", chinese) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fields", "error"),
     [
@@ -120,6 +125,7 @@ def test_a_wrong_form_comes_back_with_its_text(browser: Browser, fields: dict[st
     assert (FORM | fields)["text"].strip() in form
 
 
+@pytest.mark.long
 def test_after_a_lost_answer_the_preview_shows_what_was_stored(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:

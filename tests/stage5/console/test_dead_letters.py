@@ -7,6 +7,8 @@ import pytest
 from common.messaging.dead_letters import RedisDeadLetters
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def letters(backend: ConsoleBackend) -> list[str]:

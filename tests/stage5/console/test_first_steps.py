@@ -9,6 +9,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import put
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import Page
 
+pytestmark = pytest.mark.long
+
 JOB = {"task": {"content": "true"}}
 
 
@@ -39,7 +41,6 @@ def test_people_get_only_the_leads_that_they_may_follow(guarded: ConsoleApp, tok
     assert "ask an operator" in browser.get("/").text
 
 
-@pytest.mark.long
 def test_hidden_steps_stay_hidden(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> None:
     put(backend, "first", JOB)
     page = Page(chrome, make_api())

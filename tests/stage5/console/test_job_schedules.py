@@ -10,6 +10,8 @@ from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.stage5.automation.jobs.conftest import REPORT
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 DAILY = {"cron": "30 2 * * *", "params": {"day": "yesterday"}}
 
 

@@ -14,6 +14,8 @@ from stage5_ops.console import live
 from stage5_ops.console.render_cache import SPACING
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def lines(browser: Browser, path: str) -> Iterator[Iterator[str]]:
@@ -36,7 +38,6 @@ def key_in(text: str) -> str:
     return text.partition('name="form_key" value="')[2].partition('"')[0]
 
 
-@pytest.mark.long
 def test_an_open_page_gets_its_content_again_after_a_change(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("first")
     with lines(browser, "/tasks") as received:
@@ -45,7 +46,6 @@ def test_an_open_page_gets_its_content_again_after_a_change(browser: Browser, ba
         assert "second" in next(text for text in received if "second" in text)
 
 
-@pytest.mark.long
 def test_nothing_is_rendered_or_sent_while_nothing_changes(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -71,7 +71,6 @@ def test_people_share_a_page_but_no_form_key(guarded: ConsoleApp, tokens: Tokens
     assert not key_in(first_content(viewer, "/tasks/t")), "viewers see no buttons"
 
 
-@pytest.mark.long
 def test_an_open_page_gets_nothing_after_its_token_was_removed(
     guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -85,7 +84,6 @@ def test_an_open_page_gets_nothing_after_its_token_was_removed(
         assert "secret" not in "".join(received)
 
 
-@pytest.mark.long
 def test_one_look_serves_all_open_pages(
     make_api: MakeApi, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -109,7 +107,6 @@ def test_one_look_serves_all_open_pages(
     until(lambda: not follower._waiting)
 
 
-@pytest.mark.long
 def test_pages_are_updated_by_task_managers_without_an_audit_log(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,8 @@ from stage5_ops.system.pages.manual import GROUPS
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_terminal_texts import visible
 
+pytestmark = pytest.mark.long
+
 
 def test_the_menu_leads_to_every_page(browser: Browser) -> None:
     assert 'href="/manual"' in browser.get("/jobs").text
@@ -30,7 +32,6 @@ def test_an_old_name_works_and_other_files_are_not_served(browser: Browser) -> N
     assert {browser.get(f"/manual/{name}").status for name in ("nothing", "LICENSE", "site.yml")} == {404}
 
 
-@pytest.mark.long
 def test_each_link_of_the_manual_has_its_target() -> None:
     for name in names():
         html = manual_page(name).html

@@ -11,6 +11,8 @@ from stage5_ops.console.page_request import PageRoute, redirect_to
 from tests.stage5.console.conftest import Browser, MakeApi, Tokens
 from tests.stage5.console.page import Page
 
+pytestmark = pytest.mark.long
+
 VISIBLE = """
 const inside = (box) => box.left >= 0 && box.right <= innerWidth && box.bottom <= innerHeight;
 const shown = (one) => one.checkVisibility() && inside(one.getBoundingClientRect());
@@ -60,7 +62,6 @@ def test_an_unknown_group_is_refused() -> None:
         page_of_a_plugin("reports", menu_group="other")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("language", ["en", "zh-CN"])
 def test_one_key_shows_all_pages_on_a_laptop_and_on_a_phone(chrome: Chrome, make_api: MakeApi, language: str) -> None:
     page = Page(chrome, make_api())

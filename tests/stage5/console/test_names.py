@@ -21,6 +21,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.console.sample_schedules import STEPS, failed, run_for
 
+pytestmark = pytest.mark.long
+
 INTERNAL = re.compile(r".{0,40}(?:api-1/|\d{8}T\d{6}Z|(?i:task-manager)|任务管理器).{0,20}")
 NOT_FOR_USERS = (
     "/system",

@@ -1,6 +1,10 @@
 """Notifications in the console."""
 
+import pytest
+
 from tests.stage5.console.conftest import Browser, ConsoleBackend
+
+pytestmark = pytest.mark.long
 
 
 def test_a_test_is_sent_and_shown(backend: ConsoleBackend, browser: Browser) -> None:

@@ -20,6 +20,8 @@ from tests.stage5.console.sample_schedules import failed, run_for
 from tests.stage5.console.test_overview import card
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 
 def daily(hours: int, minutes: str = "0", **more: object) -> dict[str, Any]:
     """Return a job that runs in about so many hours."""

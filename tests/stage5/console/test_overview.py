@@ -20,6 +20,8 @@ from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import add_sample_schedules, failed
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 HOURLY = PLAIN | {"schedule": {"every": "1h"}}
 
 
@@ -209,7 +211,6 @@ def test_with_older_task_managers_the_page_does_not_claim_that_all_is_well(
     assert "All is well" not in page
 
 
-@pytest.mark.long
 def test_arrow_keys_move_on_the_timeline_and_one_click_opens_a_failure(
     chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
 ) -> None:

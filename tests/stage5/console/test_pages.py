@@ -7,6 +7,8 @@ import pytest
 from common.domain.result import Reason, Result, failure, success
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 PAGES = ("/", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
 
 

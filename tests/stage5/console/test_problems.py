@@ -25,6 +25,8 @@ from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, M
 from tests.stage5.console.test_alarms import banner
 from tests.stage5.projects import add_projects
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def _recent_scans(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,9 +1,13 @@
 """The console draws a task's progress, and says that a retry drops it."""
 
+import pytest
+
 from common.domain.attempt import Attempt, LogChunk
 from common.domain.progress import ProgressUpdate
 from common.domain.result import exit_result
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleBackend
+
+pytestmark = pytest.mark.long
 
 
 def test_pages_have_a_bar_until_a_retry_drops_it(backend: ConsoleBackend, browser: Browser) -> None:

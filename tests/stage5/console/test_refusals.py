@@ -1,5 +1,6 @@
 """Forms and routes that must leave everything as it is."""
 
+import pytest
 from click.testing import CliRunner
 
 from common.features.schedules.schedule import Schedule
@@ -44,6 +45,7 @@ def test_a_connected_agent_is_not_declared_lost(make_api: MakeApi, redis_at: Sha
     assert "nothing was released" in done.stderr
 
 
+@pytest.mark.long
 def test_a_page_that_stays_refused_offers_no_second_try(guarded: ConsoleApp, tokens: Tokens) -> None:
     browser = guarded.browser()
     browser.log_in(tokens.viewer)

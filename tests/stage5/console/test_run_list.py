@@ -13,6 +13,8 @@ from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.test_tasks import listed
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 
 

@@ -4,6 +4,8 @@ import pytest
 
 from tests.stage5.console.conftest import Browser
 
+pytestmark = pytest.mark.long
+
 RUNBOOK = """## Example
 
 **Means.** Run `ls <dir>` *first*. <b>HTML</b> stays text.

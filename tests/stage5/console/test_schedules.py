@@ -9,6 +9,8 @@ from common.features.schedules.schedule import Schedule
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 from tests.stage5.console.sample_schedules import add_sample_schedules
 
+pytestmark = pytest.mark.long
+
 TASK = {"content": "backup", "env": {"A": "b"}, "retries": 2}
 
 

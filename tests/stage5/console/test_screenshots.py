@@ -14,6 +14,8 @@ from stage5_ops.system.pages.blueprint import PAGES
 from tests.stage5.console.page import PATIENCE, POLL_INTERVAL
 from tests.stage5.console.sample_system import sample_console
 
+pytestmark = pytest.mark.long
+
 DOCS = Path(__file__).parents[3] / "docs"
 LARGEST = 100_000
 """How many bytes a picture may have."""
@@ -47,7 +49,6 @@ def console() -> Iterator[str]:
         yield url
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name", PICTURES if os.environ.get("DTS_PICTURES") else ["run"])
 def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
     path, language, dark = PICTURES[name]
@@ -72,7 +73,6 @@ def test_a_picture_can_be_made(console: str, chrome: Chrome, name: str) -> None:
         (Path(folder) / f"console-{name}.webp").write_bytes(picture)
 
 
-@pytest.mark.long
 def test_the_timeline_has_local_times_in_its_tooltips(console: str, chrome: Chrome) -> None:
     chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Kolkata"})
     try:

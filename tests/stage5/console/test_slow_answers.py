@@ -19,6 +19,8 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.test_alarms import banner
 from tests.stage5.console.test_zones import BACKFILL, DECEMBER_28, hidden_fields, put_nightly
 
+pytestmark = pytest.mark.long
+
 JOB = "jobId: report\ntask: {content: 'true'}\n"
 
 

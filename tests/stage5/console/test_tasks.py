@@ -17,6 +17,8 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.support.servers import USUAL, RedisServer
 from tests.tools.cli.test_lost_answers import LOST, fail
 
+pytestmark = pytest.mark.long
+
 IDS = re.compile(r'<tr data-key="([^"]+)"')
 
 
@@ -50,7 +52,6 @@ def test_an_invalid_filter_is_reported_on_the_page(browser: Browser, query: str)
     assert (response.status, "Invalid filter" in response.text) == (400, True)
 
 
-@pytest.mark.long
 def test_all_of_three_thousand_tasks_are_reached_page_by_page(
     make_api: MakeApi, redis_of: Callable[[str], RedisServer]
 ) -> None:
@@ -249,7 +250,6 @@ def test_a_call_shows_its_arguments_and_what_it_returned(browser: Browser, backe
     assert '{"currency": "EUR"}' in html.unescape(browser.get("/tasks/new?from=call").text)
 
 
-@pytest.mark.long
 def test_all_tasks_that_match_can_be_retried(browser: Browser, backend: ConsoleBackend) -> None:
     for number in range(60):
         backend.submit(f"t{number}", name="night" if number else "day")

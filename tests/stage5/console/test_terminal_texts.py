@@ -16,6 +16,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import put, start
 from tests.stage5.automation.jobs.references.test_agents import enroll
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 OWN = 'echo `date` {"a": 1.0} <b>'
 WEB = {"onEach": True, "labels": {"role": "web"}}
 BUILD = {"content": OWN, "timeout": 1800, "env": {"NOTE": OWN}, "returns": "text", "notify": "https://example.org/a"}
@@ -39,7 +41,6 @@ def visible(page: str) -> str:
     return html.unescape(" ".join([re.sub("<[^>]*>", "", page), *re.findall(' title="([^"]*)"', page)]))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_the_pages_of_a_release_are_written_for_a_browser(
     browser: Browser, backend: ConsoleBackend, language: str

@@ -17,6 +17,8 @@ from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.translation import translated_error
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 CHINESE = {"Accept-Language": "zh"}
 
 

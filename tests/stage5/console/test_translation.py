@@ -32,6 +32,8 @@ from stage5_ops.console.translation import load_messages, translated
 from stage5_ops.system.pages.fields import submission_of
 from tests.stage5.console.conftest import BOOT, Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[3]
 CHINESE = {"Accept-Language": "zh"}
 MADE = {

@@ -9,6 +9,8 @@ from dts_tools.cli.root import root
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.support.servers import SharedDatabase
 
+pytestmark = pytest.mark.long
+
 
 def cut_off(backend: ConsoleBackend) -> None:
     backend.store.announce("manager m1", STAGE_5_FIELDS, [], 60)

@@ -11,6 +11,8 @@ from dts_client.status import Raised
 from stage5_ops.system.pages.graph import HEIGHT, MOST, ROW, layout_graph
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 TASKS = {
     "extract": {"content": "x"},
     "check": {"content": "x"},

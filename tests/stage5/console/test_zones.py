@@ -18,6 +18,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, 
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 
+pytestmark = pytest.mark.long
+
 SHANGHAI = "Asia/Shanghai"
 BACKFILL = "/schedules/nightly/backfill"
 DECEMBER_28 = f"{BACKFILL}?from=2025-12-28T00:00&until=2025-12-28T23:59"
@@ -154,7 +156,6 @@ def page(chrome: Chrome, make_api: MakeApi) -> Iterator[Page]:
     move_to(chrome, "")
 
 
-@pytest.mark.long
 def test_a_colleague_in_another_zone_sees_the_same_times(page: Page, backend: ConsoleBackend) -> None:
     put_nightly(backend)
     page.open(DECEMBER_28)

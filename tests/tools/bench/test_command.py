@@ -16,6 +16,8 @@ from dts_tools.cli.root import root
 from dts_tools.lab.servers import redis as servers
 from dts_tools.lab.until import WaitTimeout
 
+pytestmark = pytest.mark.long
+
 Run = Callable[..., Result]
 
 

@@ -11,6 +11,8 @@ from common.domain.result import exit_result
 from tests.tools.cli import test_login
 from tests.tools.cli.test_login import TOKEN, Serve, Server, log_in
 
+pytestmark = pytest.mark.long
+
 saved, serve = test_login.saved, test_login.serve
 WITHOUT_POSIX = Path(__file__).with_name("without_posix.py")
 
@@ -35,7 +37,6 @@ def test_the_help_loads_all_commands() -> None:
     assert "can't be loaded" not in dts("--help")
 
 
-@pytest.mark.long
 def test_the_python_client_uses_the_login(server: Server) -> None:
     code = "from dts_client import Client; c = Client(); print(c.submit('true').task_id, *c.follow('killed'), end='')"
     task_id, output = dts("-c", code).split(" ", 1)
@@ -49,7 +50,6 @@ def test_a_user_logs_in_and_submits_a_task(serve: Serve) -> None:
     assert server.backend.service.get(dts("submit", "true").strip())
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("server")
 def test_tasks_are_read_retried_and_cancelled() -> None:
     assert "SIGKILL" in dts("get", "killed", exit_code=0)
@@ -65,7 +65,6 @@ def test_tasks_are_read_retried_and_cancelled() -> None:
     dts("list", exit_code=5)
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("server")
 def test_schedules_and_workflows_are_created_and_shown(tmp_path: Path) -> None:
     dts("schedule", "add", "nightly", "--cron", "30 2 * * *", "--timezone", "Europe/Berlin", "backup")
@@ -78,7 +77,6 @@ def test_schedules_and_workflows_are_created_and_shown(tmp_path: Path) -> None:
     assert "build" in dts("workflow", "show", "flow")
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("server")
 def test_agents_tokens_and_notifications_are_managed() -> None:
     dts("agent", "drain", "agent-1")

@@ -9,6 +9,8 @@ import pytest
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 
 def test_changes_by_commands_have_the_user_who_ran_them(dts: Dts) -> None:
     task_id = dts("submit", "true").stdout.strip()

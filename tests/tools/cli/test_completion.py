@@ -14,6 +14,8 @@ from dts_tools.cli.commands.completion import SHELLS
 from dts_tools.cli.root import root
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 DTS = Path(sys.executable).with_name("dts")
 
 
@@ -39,7 +41,6 @@ def test_the_script_for_bash_is_valid() -> None:
     subprocess.run([bash, "-n"], input=script, text=True, check=True)
 
 
-@pytest.mark.long
 def test_commands_options_and_values_are_completed() -> None:
     assert completed("dts su") == ["submit"]
     assert "--retries" in completed("dts submit --re")
@@ -63,6 +64,5 @@ def test_task_ids_are_completed(dts: Dts, command: str, monkeypatch: pytest.Monk
     assert "PENDING" in asks.get_completions([command], "other")[0].help
 
 
-@pytest.mark.long
 def test_without_a_server_nothing_is_offered() -> None:
     assert not any(completed("dts get --redis-url redis://127.0.0.1:1/0 a"))

@@ -21,6 +21,8 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.support.servers import USUAL, RedisProcess
 from tests.tools.cli.fake_agent import FakeAgent
 
+pytestmark = pytest.mark.long
+
 DTS = Path(sys.executable).with_name("dts")
 
 
@@ -78,7 +80,6 @@ def agent(installed: Installed) -> FakeAgent:
     return FakeAgent(TaskStore(redis), redis)
 
 
-@pytest.mark.long
 def test_a_task_is_submitted_shown_and_cancelled(installed: Installed) -> None:
     task_id = installed("submit", "echo 任务").stdout.strip()
     shown = json.loads(installed("get", task_id, "--json").stdout)
@@ -90,7 +91,6 @@ def test_a_task_is_submitted_shown_and_cancelled(installed: Installed) -> None:
     )
 
 
-@pytest.mark.long
 def test_follow_prints_output_before_the_task_has_ended(installed: Installed, agent: FakeAgent) -> None:
     command = installed.start("submit", "--follow", "x")
     assert command.stdout
@@ -103,7 +103,6 @@ def test_follow_prints_output_before_the_task_has_ended(installed: Installed, ag
     assert "EXIT_CODE 7" in result
 
 
-@pytest.mark.long
 def test_ctrl_c_ends_a_wait_cleanly_and_the_task_continues(installed: Installed, agent: FakeAgent) -> None:
     command = installed.start("submit", "--wait", "--task-id", "t1", "x")
     assert command.stderr
@@ -130,7 +129,6 @@ def ended(agent: FakeAgent, output: str) -> None:
     agent.succeeds(output)
 
 
-@pytest.mark.long
 def test_a_terminal_shows_headings_and_colours_and_is_restored(installed: Installed, agent: FakeAgent) -> None:
     ended(agent, "\x1b[2Jhostile\x07\n")
     listed = installed.on_a_terminal("list")
@@ -143,7 +141,6 @@ def test_a_terminal_shows_headings_and_colours_and_is_restored(installed: Instal
         assert "\x07" not in shown
 
 
-@pytest.mark.long
 def test_waiting_on_a_terminal_shows_the_result(installed: Installed, agent: FakeAgent) -> None:
     ended(agent, "done\n")
     shown = installed.on_a_terminal("submit", "x", "--name", "[red]name[/]", "--task-id", "t1", "--wait", NO_COLOR="1")

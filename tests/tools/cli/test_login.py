@@ -91,6 +91,7 @@ def log_in(server: Server) -> Result:
     return done
 
 
+@pytest.mark.long
 def test_commands_and_clients_use_the_login_until_the_logout(serve: Serve, saved: Path) -> None:
     server = serve()
     assert TOKEN not in log_in(server).output
@@ -130,6 +131,7 @@ def test_no_token_is_sent_before_the_ca_is_trusted(serve: Serve, saved: Path) ->
     assert (server.tokens, saved.exists()) == ([], False)
 
 
+@pytest.mark.long
 def test_a_server_that_sends_the_right_ca_without_having_its_key_is_refused(serve: Serve) -> None:
     server, other = serve(), serve()
     file = server.api.settings.api_certificate
@@ -138,6 +140,7 @@ def test_a_server_that_sends_the_right_ca_without_having_its_key_is_refused(serv
     assert (done.exit_code, "is not signed by" in done.stderr, server.tokens) == (5, True, [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("answer", "exit_code"), [("y", 0), ("", 5)])
 def test_a_terminal_asks_for_the_fingerprint_and_hides_the_token(serve: Serve, answer: str, exit_code: int) -> None:
     server, shown = serve(), ""
@@ -159,6 +162,7 @@ def test_a_terminal_asks_for_the_fingerprint_and_hides_the_token(serve: Serve, a
     assert (server.ca.fingerprint in shown, TOKEN in shown, bool(server.tokens)) == (True, False, bool(answer))
 
 
+@pytest.mark.long
 def test_a_certificate_for_another_name_or_an_expired_one_is_explained(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -174,6 +178,7 @@ def test_a_certificate_for_another_name_or_an_expired_one_is_explained(
         client.agents()
 
 
+@pytest.mark.long
 def test_a_renewed_certificate_needs_no_new_login_but_a_new_ca_does(serve: Serve, tmp_path: Path) -> None:
     log_in(server := serve())
     server.ca.issue(file := server.api.settings.api_certificate, ["127.0.0.1", "renewed"])
@@ -186,6 +191,7 @@ def test_a_renewed_certificate_needs_no_new_login_but_a_new_ca_does(serve: Serve
     assert "has another CA than at your last login" in dts("login", server.url, stdin=TOKEN).stderr
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("token", "message"), [("wrong", "refuses the token"), ("", "needs a token")])
 def test_a_refused_token_keeps_the_previous_login(serve: Serve, saved: Path, token: str, message: str) -> None:
     log_in(server := serve(""))
@@ -194,10 +200,12 @@ def test_a_refused_token_keeps_the_previous_login(serve: Serve, saved: Path, tok
     assert (done.exit_code, message in done.stderr, saved.read_text()) == (4, True, before)
 
 
+@pytest.mark.long
 def test_an_api_without_tokens_needs_none(serve: Serve) -> None:
     assert [dts("login", serve("", token="").url).exit_code, dts("list").exit_code] == [0, 0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -217,11 +225,13 @@ def test_wrong_arguments_are_refused_before_anything_is_sent(words: tuple[str, .
     assert (done.exit_code, message in done.stderr, TOKEN in done.output) == (2, True, False), done.output
 
 
+@pytest.mark.long
 def test_the_wrong_scheme_is_explained(serve: Serve) -> None:
     assert "write https:// instead" in dts("login", serve().url.replace("https", "http"), stdin=TOKEN).stderr
     assert "doesn't speak HTTPS" in dts("login", serve("").url.replace("http", "https"), stdin=TOKEN).stderr
 
 
+@pytest.mark.long
 def test_a_login_covers_several_servers_of_one_system(serve: Serve, tmp_path: Path) -> None:
     first, second, both = serve(), serve(), tmp_path / "both.pem"
     urls = f"{first.url},{second.url}"
@@ -249,6 +259,7 @@ def test_plain_http_to_another_host_name_works_with_the_option(serve: Serve) -> 
     assert [dts("login", url, *allow, stdin=TOKEN).exit_code for allow in ((), ("--allow-http",))] == [2, 0]
 
 
+@pytest.mark.long
 def test_the_saved_token_goes_to_no_other_address(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     server, other = serve(""), serve("")
     log_in(server)
@@ -263,6 +274,7 @@ def test_the_saved_token_goes_to_no_other_address(serve: Serve, monkeypatch: pyt
     assert not any(map(login.covers, ("http://dts.example/a", "https://dts.example/b", "https://dts.example:x/a")))
 
 
+@pytest.mark.long
 def test_the_environment_and_a_running_stage_take_precedence(
     serve: Serve, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -286,6 +298,7 @@ def test_errors_say_that_the_address_is_from_the_login(serve: Serve) -> None:
     assert ("The address is that of your saved login" in message, "HTTPConnection" in message) == (True, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("content", ["", "[]", '{"url": "http://localhost", "token": 7, "ca": ""}'])
 def test_a_damaged_login_is_named_and_can_be_replaced(serve: Serve, saved: Path, content: str) -> None:
     server = serve()
@@ -298,6 +311,7 @@ def test_a_damaged_login_is_named_and_can_be_replaced(serve: Serve, saved: Path,
     assert dts("list").exit_code == 0
 
 
+@pytest.mark.long
 def test_tasks_do_not_use_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
     save_login(Login("http://localhost", TOKEN))
     monkeypatch.setenv("TASK_ID", "t1")
@@ -307,6 +321,7 @@ def test_tasks_do_not_use_the_login(monkeypatch: pytest.MonkeyPatch) -> None:
         Client().submit("true")
 
 
+@pytest.mark.long
 def test_the_login_is_in_the_directory_for_the_users_settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CONFIG_HOME", "relative")
@@ -318,6 +333,7 @@ def test_the_login_is_in_the_directory_for_the_users_settings(tmp_path: Path, mo
     assert login_file() == tmp_path / "Roaming" / "dts" / "login.json"
 
 
+@pytest.mark.long
 def test_a_login_and_later_commands_go_through_the_proxy(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     server = serve("dts.test")
     with ConnectProxy(int(server.url.rpartition(":")[2])) as proxy:
@@ -329,6 +345,7 @@ def test_a_login_and_later_commands_go_through_the_proxy(serve: Serve, monkeypat
     assert {host for host, _ in proxy.seen} == {"dts.test:443"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("name", "value"), [("DTS_API_TOKEN", ""), ("DTS_API_TOKEN_FILE", os.devnull)])
 def test_an_empty_token_does_not_silently_become_the_saved_one(
     serve: Serve, monkeypatch: pytest.MonkeyPatch, name: str, value: str

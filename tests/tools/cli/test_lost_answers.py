@@ -13,6 +13,8 @@ from common.store.tasks import TaskStore
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 WORKFLOW = "tasks: {pay: {content: ./pay.sh}}"
 LOST, AWAY = Unanswered("the connection broke"), Unavailable("Redis is away")
 

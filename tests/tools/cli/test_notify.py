@@ -3,9 +3,13 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from common.store.tasks import TaskStore
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
+
+pytestmark = pytest.mark.long
 
 
 def test_a_receiver_is_tested(dts: Dts) -> None:

@@ -28,6 +28,8 @@ from dts_tools.cli.interrupts import interrupt
 from dts_tools.cli.root import OWN, SECTIONS, RootGroup, help_command, root
 from dts_tools.output.exit_codes import ExitCode
 
+pytestmark = pytest.mark.long
+
 DTS = Path(sys.executable).with_name("dts")
 
 
@@ -241,7 +243,6 @@ STREAMS = [
 
 
 @pytest.mark.parametrize(("words", "code", "message"), STREAMS)
-@pytest.mark.long
 def test_closed_or_full_streams_cause_no_crash(words: str, code: ExitCode, message: str) -> None:
     environ = {**os.environ, "DTS_REDIS_URL": "redis://127.0.0.1:1"}
     done = subprocess.run(["sh", "-c", f'"$0" {words}', DTS], env=environ, capture_output=True, text=True, check=False)

@@ -14,6 +14,8 @@ from dts_tools.cli.commands import schedule_storing
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 CRONTAB = "0 1 * * * /opt/backup --all\n0 2 * * * /opt/backup --small\n0 3 * * * /opt/report\n"
 TWO = "schedules:\n  a: {cron: '@daily', task: {content: one}}\n  b: {every: 1h, task: {content: two}}\n"
 
@@ -129,7 +131,6 @@ def test_if_the_server_fails_halfway_the_command_says_what_is_stored(
     assert answers(dts("schedule", command, "-", stdin=text)) == {"a": "unchanged", "b": "created"}
 
 
-@pytest.mark.long
 def test_a_long_crontab_is_stored_in_order_and_without_progress_in_a_pipe(dts: Dts) -> None:
     names = [f"job{number}" for number in range(schedule_storing.BATCH + 1)]
     done = imported(dts, "".join(f"0 0 1 1 * /opt/{name}\n" for name in names))

@@ -15,6 +15,8 @@ from dts_tools.cli.root import root
 from dts_tools.lab.until import until
 from dts_tools.output.exit_codes import ExitCode
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
@@ -116,7 +118,6 @@ def test_a_token_is_valid_through_its_last_day() -> None:
     assert token.expired(datetime(2027, 1, 1, tzinfo=UTC).timestamp())
 
 
-@pytest.mark.long
 def test_a_changed_file_takes_effect_within_about_a_second(file: Path) -> None:
     first, one = new_token("one", Role.VIEWER)
     second, two = new_token("two", Role.ADMIN)

@@ -15,6 +15,8 @@ from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 from tests.tools.cli.test_console import on_a_terminal
 
+pytestmark = pytest.mark.long
+
 DAY = "2026-11-24T06:42"
 HOSTILE = "\x1b[31mred\x1b[0m \u202eevil\x9b1m"
 
@@ -85,7 +87,6 @@ def test_logs_can_come_from_standard_input(dts: Dts) -> None:
     assert [row[4] for row in rows(result)] == ["told"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_log_saved_by_windows_can_be_read(dts: Dts, tmp_path: Path, encoding: str) -> None:
     (tmp_path / "m.log").write_bytes(f"{log_line(1, 'größer', task_id='t1')}\r\n".encode(encoding))

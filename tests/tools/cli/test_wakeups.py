@@ -20,6 +20,8 @@ from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage4.api.test_hints import WITHIN, watched
 from tests.support.servers import FakeRedisServer
 
+pytestmark = pytest.mark.long
+
 Start = Callable[..., Future[Result]]
 
 

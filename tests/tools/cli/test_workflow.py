@@ -7,6 +7,8 @@ import pytest
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 FILE = """
 workflowId: nightly
 tasks:

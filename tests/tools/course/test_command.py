@@ -16,6 +16,8 @@ from dts_tools.lab.until import until
 from tests.tools.demo.terminal.conftest import Dts, place
 from tests.tools.demo.terminal.screen import Screen
 
+pytestmark = pytest.mark.long
+
 IN_SH = """
 redis() { redis-cli -u "$DTS_REDIS_URL" --raw "$@"; }
 field() { python3 -c 'import json, sys; print(json.loads(sys.argv[1])[sys.argv[2]])' "$message" "$1"; }
@@ -40,7 +42,6 @@ def dts(tmp_path: Path, binary_of: Callable[[str], Path], monkeypatch: pytest.Mo
         yield here
 
 
-@pytest.mark.long
 def test_an_empty_folder_is_told_how_to_begin(dts: Dts) -> None:
     ended = dts("learn")
     assert ended.returncode == 2
@@ -48,7 +49,6 @@ def test_an_empty_folder_is_told_how_to_begin(dts: Dts) -> None:
     assert "Write an agent" in ended.stdout
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_an_agent_in_sh_passes_although_its_shell_trims_the_output(dts: Dts, binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
@@ -64,7 +64,6 @@ def test_starting_again_changes_no_file(dts: Dts) -> None:
     assert Path("agent.py").read_text() == "mine"
 
 
-@pytest.mark.long
 def test_a_step_that_is_done_is_kept_and_the_next_one_follows(dts: Dts) -> None:
     _solve(2)
     Path(".learn.json").write_text('{"passed": ["1.1"]}')
@@ -78,7 +77,6 @@ def test_a_step_that_is_done_is_kept_and_the_next_one_follows(dts: Dts) -> None:
     assert "redis.brpop" in dts("learn", "1.1", "--solution").stdout
 
 
-@pytest.mark.long
 def test_a_step_that_breaks_an_earlier_one_is_not_done(dts: Dts) -> None:
     _solve(4, "redis.lpush", "print")
     Path(".learn.json").write_text('{"passed": ["1.1", "1.2", "1.3"]}')
@@ -88,7 +86,6 @@ def test_a_step_that_breaks_an_earlier_one_is_not_done(dts: Dts) -> None:
     assert json.loads(Path(".learn.json").read_text()) == {"passed": ["1.1", "1.2"]}
 
 
-@pytest.mark.long
 def test_a_step_can_be_solved_before_the_earlier_ones(dts: Dts) -> None:
     _solve(4, "redis.lpush", "print")
     ended = dts("learn", "1.4")
@@ -97,7 +94,6 @@ def test_a_step_can_be_solved_before_the_earlier_ones(dts: Dts) -> None:
 
 
 @pytest.mark.parametrize("text", ["agent = python", "agent = 7", "agnt = 'x'", "agent = ' '"])
-@pytest.mark.long
 def test_a_learn_toml_that_makes_no_sense_is_named(dts: Dts, text: str) -> None:
     Path("learn.toml").write_text(text)
     ended = dts("learn")
@@ -114,12 +110,10 @@ def test_a_program_that_can_t_start_is_shown_with_what_it_printed(dts: Dts) -> N
 
 
 @pytest.mark.parametrize("words", [("9.9",), ("start", "cobol"), ("1.1", "x")])
-@pytest.mark.long
 def test_what_there_is_not_is_refused(dts: Dts, words: tuple[str, ...]) -> None:
     assert dts("learn", *words).returncode == 2
 
 
-@pytest.mark.long
 def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -> None:
     program = "import signal, time\nfor s in (1, 2, 15): signal.signal(s, signal.SIG_IGN)\ntime.sleep(99)"
     Path("agent.py").write_text(program)
@@ -132,7 +126,6 @@ def test_ctrl_c_leaves_nothing_also_of_a_program_that_refuses_to_end(dts: Dts) -
     dts.leaves_nothing()
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
     for name, solution in (("ann", 1), ("bo", 0)):
@@ -148,7 +141,6 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
 
 
 @pytest.mark.needs("bwrap", "user namespaces")
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_before(dts: Dts) -> None:
@@ -158,7 +150,6 @@ def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_b
     assert (found["passed"], found["mistake"]) == (["1.1", "1.2", "2.1"], None)
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, binary_of: Callable[[str], Path]) -> None:
@@ -178,7 +169,6 @@ def test_a_step_without_a_program_still_shows_its_task(dts: Dts) -> None:
     assert (ended.returncode, "Write a scheduler." in ended.stdout) == (2, True)
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_person_finds_out_what_is_broken(dts: Dts) -> None:
@@ -194,7 +184,6 @@ def test_a_person_finds_out_what_is_broken(dts: Dts) -> None:
     assert not dts.left_behind()
 
 
-@pytest.mark.long
 def test_the_damage_of_a_step_is_shown_before_its_task(dts: Dts) -> None:
     ended = dts("learn", "1.1", "--show")
     assert ended.returncode == 0, ended.stdout + ended.stderr
@@ -202,7 +191,6 @@ def test_the_damage_of_a_step_is_shown_before_its_task(dts: Dts) -> None:
     assert not dts.left_behind()
 
 
-@pytest.mark.long
 def test_the_damage_waits_until_people_have_guessed_it(dts: Dts) -> None:
     with Screen(["learn", "1.1", "--show"], dts.environment()) as screen:
         screen.shows("What will happen?")
@@ -212,7 +200,6 @@ def test_the_damage_waits_until_people_have_guessed_it(dts: Dts) -> None:
         assert screen.ends() == 0
 
 
-@pytest.mark.long
 def test_a_student_who_is_stuck_at_the_first_mistake_is_led_to_a_solution_that_passes(dts: Dts) -> None:
     assert "Take a task and run it" in dts("learn", "start").stdout
     mine = Path("agent.py").read_text()

@@ -16,9 +16,10 @@ from dts_tools.course.trace import REDIS, Trace
 from dts_tools.course.zookeeper_proxy import ZooKeeperProxy
 from tests.tools.course.parallel import Check
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.timed
-@pytest.mark.long
 def test_a_failed_step_shows_that_the_command_began_without_a_write(redis_only: Servers, tmp_path: Path) -> None:
     verdict, page = Check("1.2", 1).run(redis_only, tmp_path), StringIO()
     StepPage(Console(file=page, width=80), verdict.lesson, "en").wrong(verdict)

@@ -20,6 +20,8 @@ from dts_tools.course.stage4.requests import post
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.processes import find
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def trial(redis_only: Servers, tmp_path: Path) -> Iterator[CheckRun]:

@@ -16,6 +16,8 @@ from dts_tools.learning_path.directions import TEXTS, what_next
 from dts_tools.learning_path.steps import PATH, PREPARATIONS, PathStep
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 COMMANDS = [*(step.command for step in PATH), "dts server"]
 
 

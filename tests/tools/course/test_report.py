@@ -10,6 +10,8 @@ from click.testing import CliRunner
 
 from dts_tools.cli.commands.learn import learn
 
+pytestmark = pytest.mark.long
+
 LOOKS_AROUND = """
 import os, socket
 open("built", "w").close()
@@ -68,7 +70,6 @@ def test_a_missing_sandbox_is_a_warning_unless_it_is_required(monkeypatch: pytes
 
 
 @pytest.mark.needs("bwrap", "user namespaces")
-@pytest.mark.long
 def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     ann, bo = _student("ann", "python agent.py"), Path("bo").absolute()
     bo.mkdir()
@@ -86,7 +87,6 @@ def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.needs("bwrap", "user namespaces")
-@pytest.mark.long
 def test_a_check_that_breaks_off_gives_no_points_and_the_others_go_on() -> None:
     _student("ann", "kill -9 $PPID")
     _student("bo", passed=("1.1", "2.1"))

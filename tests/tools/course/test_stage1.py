@@ -19,6 +19,8 @@ from dts_tools.course.starters import begin
 from tests.tools.course.conftest import Done
 from tests.tools.course.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
+pytestmark = pytest.mark.long
+
 ENDED = '{"SUCCESS", "FAILED"}'
 JOINED = 'stderr=subprocess.STDOUT, errors="replace", check=False\n    )'
 ONE_OF_BOTH = "stderr=subprocess.PIPE, text=True, check=False\n    )\n    done.stdout = done.stderr or done.stdout"
@@ -124,7 +126,6 @@ def test_a_printed_push_sends_the_same_bytes(raw: bytes) -> None:
     assert subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout == raw
 
 
-@pytest.mark.long
 def test_the_first_program_waits_for_its_first_task(redis_only: Servers, tmp_path: Path) -> None:
     begin("python", tmp_path)
     with closing(CheckRun(redis_only, {"agent": f"{shlex.quote(sys.executable)} agent.py"}, tmp_path)) as trial:

@@ -7,6 +7,8 @@ from dts_tools.course.stage3.joins import last_report_number
 from tests.tools.course.conftest import Done
 from tests.tools.course.parallel import Check, Demonstration, assert_verdict, played, shown, solved, wrong
 
+pytestmark = pytest.mark.long
+
 NOT_MINE = "elif boot != alive or (task_id, int(attempt)) not in sent"
 LIVE = 'zookeeper.get_children("/live-agents")'
 FROM_THE_START = """, auto_offset_reset="earliest")

@@ -12,6 +12,8 @@ from dts_tools.course.student_programs import CheckFailed
 from tests.tools.course.conftest import Done
 from tests.tools.course.parallel import Check, Demonstration, assert_verdict, shown, solved, wrong
 
+pytestmark = pytest.mark.long
+
 LOGS_CHANGES = 'change("leading")\n            time.sleep(0.05)'
 SINCE_START = """(
         int(redis.get("tasks:ended") or 0) - globals().setdefault("before", int(redis.get("tasks:ended") or 0))

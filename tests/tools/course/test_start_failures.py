@@ -14,6 +14,8 @@ from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.servers import Servers
 from dts_tools.course.student_programs import CheckFailed
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("command", "code", "found"),
@@ -33,7 +35,6 @@ def test_an_early_end_has_a_reason(tmp_path: Path, command: str, code: int, foun
     assert explain_early_exit(command, tmp_path, code) == found
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("program", "claim"), [("import time; time.sleep(99)", "silent"), ("import nothing", "crashed")]
 )

@@ -21,6 +21,8 @@ from tests.support.archives import local_variables, opened
 from tests.support.servers import USUAL, RedisProcess
 from tests.tools.doctor.conftest import NoWaitClock
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def system(

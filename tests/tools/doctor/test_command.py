@@ -28,6 +28,8 @@ from tests.support.servers import USUAL, RedisProcess
 from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import DoctorHarness, NoWaitClock
 
+pytestmark = pytest.mark.long
+
 Doctor = Callable[..., Result]
 EVIL = "\x1b[31mevil"
 

@@ -11,6 +11,8 @@ from tests.support.store_invariants import contradictions, difference, snapshot
 from tests.support.task_driver import AGENT
 from tests.tools.doctor.conftest import RETENTION, DoctorHarness
 
+pytestmark = pytest.mark.long
+
 Spoil = Callable[[Redis], object]
 
 

@@ -17,6 +17,8 @@ from dts_tools.doctor.machine import machine_checks
 from dts_tools.doctor.verdicts import CheckResult, Verdict
 from dts_tools.lab.errors import NoFreePort
 
+pytestmark = pytest.mark.long
+
 
 def ports() -> Iterator[int]:
     yield 15_000

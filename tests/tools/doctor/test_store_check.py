@@ -17,6 +17,8 @@ from tests.support.store_invariants import contradictions, difference, snapshot
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 from tests.tools.doctor.conftest import DoctorHarness
 
+pytestmark = pytest.mark.long
+
 Looking = Callable[[TaskInspector, list[str]], list[TaskData]]
 
 

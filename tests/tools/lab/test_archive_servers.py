@@ -26,6 +26,8 @@ from stage5_ops.history.archive.objects.bucket import Bucket
 from stage5_ops.history.archive.objects.s3 import S3Store
 from tests.conftest import started
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
@@ -41,7 +43,6 @@ def bucket(cluster: Cluster) -> Bucket:
     return Bucket.of(Settings.load(cluster.environment))
 
 
-@pytest.mark.long
 def test_they_use_only_loopback_and_need_their_passwords(cluster: Cluster) -> None:
     s3, postgres = cluster.member("s3"), cluster.member("postgres")
     S3Store(bucket(cluster)).put("private", b"x")
@@ -63,7 +64,6 @@ def test_they_use_only_loopback_and_need_their_passwords(cluster: Cluster) -> No
         assert cluster.environment[name] not in str([s3.argv, postgres.argv, cluster.log("postgres").read_text()])
 
 
-@pytest.mark.long
 def test_freezing_postgres_also_freezes_open_connections(cluster: Cluster) -> None:
     with connect(cluster) as database:
         backend = psutil.Process(database.info.backend_pid)
@@ -74,7 +74,6 @@ def test_freezing_postgres_also_freezes_open_connections(cluster: Cluster) -> No
         assert database.execute("SELECT 1").fetchone() == (1,)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", ["kill", "stop"])
 def test_postgres_ends_its_connections_and_comes_back_with_its_data(cluster: Cluster, fault: str) -> None:
     with connect(cluster) as database:
@@ -87,7 +86,6 @@ def test_postgres_ends_its_connections_and_comes_back_with_its_data(cluster: Clu
         assert database.execute(f"TABLE before_{fault}").fetchone() == (42,)
 
 
-@pytest.mark.long
 def test_s3_can_be_frozen_and_killed_and_comes_back_with_its_data(cluster: Cluster) -> None:
     objects, data = S3Store(bucket(cluster)), os.urandom(100_000)
     objects.put("a", data)
@@ -102,7 +100,6 @@ def test_s3_can_be_frozen_and_killed_and_comes_back_with_its_data(cluster: Clust
     objects.check()
 
 
-@pytest.mark.long
 def test_postgres_alone_gets_a_folder_and_keeps_its_data_for_the_next_cluster(tmp_path: Path) -> None:
     with Cluster.owned(tmp_path, servers(["postgres"]), keep_data=True) as first, connect(first) as database:
         assert first.environment["DTS_ARCHIVE_FILES"] == str(tmp_path / "cluster.data" / "archive-files")

@@ -27,6 +27,8 @@ from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers import redis as redis_server
 from dts_tools.lab.servers.java.jars import class_path, pinned
 
+pytestmark = pytest.mark.long
+
 Paste = Callable[..., str]
 
 
@@ -83,14 +85,12 @@ def test_a_request_of_a_demo_needs_no_curl(paste: Paste) -> None:
     assert printed == "Bearer abc echo 你好 409"
 
 
-@pytest.mark.long
 def test_zkcli_lists_nodes(paste: Paste, zookeeper: Cluster) -> None:
     names = ScenarioNames(Keys(), zookeeper=zookeeper.environment["DTS_ZOOKEEPER"])
     assert "[config, quota]" in paste(names.members("zookeeper"))
     assert "ephemeralOwner" in paste(runnable("zkCli.sh stat /"), **zookeeper.environment)
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_consumer_of_kafka_ends_without_an_error_and_commits_nothing(paste: Paste, kafka: Cluster) -> None:
     topic = uuid.uuid4().hex

@@ -23,6 +23,8 @@ from dts_tools.lab.stages import REDIS, SERVERS_ONLY, MemberSpec, RoleCounts
 from dts_tools.lab.until import until
 from tests.tools.lab.members import SERVER_AND_SLEEPER, SLEEPERS, nothing_left_of, python, shell, stage_of, states
 
+pytestmark = pytest.mark.long
+
 LEASE = """
 import os, sys, time, redis
 client = redis.Redis.from_url(os.environ["DTS_REDIS_URL"])
@@ -84,7 +86,6 @@ def test_after_an_error_in_the_block_nothing_is_left() -> None:
     assert nothing_left_of(homes[0])
 
 
-@pytest.mark.long
 def test_if_another_program_takes_a_port_another_port_is_used(embedded: str, monkeypatch: pytest.MonkeyPatch) -> None:
     free = free_ports()
     with socket.create_server((LOOPBACK, next(free))) as taken:
@@ -102,7 +103,6 @@ def test_without_a_free_port_nothing_is_left(home: Path, embedded: str, monkeypa
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_a_server_whose_port_was_taken_meanwhile_reports_it(embedded: str) -> None:
     with Cluster.temporary(SERVERS_ONLY, embedded) as cluster:
         cluster.fault("kill", "redis")
@@ -122,7 +122,6 @@ def test_an_agent_is_ready_when_it_holds_its_lease(embedded: str) -> None:
         assert redis.hget("agent:agent-1", "pid") == str(cluster.member("agent-1").pid)
 
 
-@pytest.mark.long
 def test_an_agent_is_not_ready_if_another_one_holds_its_lease(
     home: Path, embedded: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

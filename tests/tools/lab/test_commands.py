@@ -26,6 +26,8 @@ from tests.support.forks import DTS
 from tests.support.queue_client import QueueClient
 from tests.tools.lab.members import nothing_left_of, only_data_left_of
 
+pytestmark = pytest.mark.long
+
 Done = subprocess.CompletedProcess[str]
 Dts = Callable[..., Done]
 COMMAND = [sys.executable, "-c", "from dts_start import command; command()"]
@@ -84,7 +86,6 @@ def shown(dts: Dts) -> dict[str, Mapping[str, Any]]:
     return {member["name"]: member for member in json.loads(dts("ps", "--json").stdout)}
 
 
-@pytest.mark.long
 def test_members_are_listed_as_text_and_json(running: Dts) -> None:
     members = shown(running)
     assert [(one["name"], one["role"], one["state"]) for one in members.values()] == [
@@ -97,7 +98,6 @@ def test_members_are_listed_as_text_and_json(running: Dts) -> None:
     )
 
 
-@pytest.mark.long
 def test_a_shell_can_evaluate_the_addresses(running: Dts) -> None:
     lines = running("env").stdout.splitlines()
     values = dict(shlex.split(line)[1].split("=") for line in lines)
@@ -122,13 +122,11 @@ def test_a_shell_with_a_proxy_reaches_the_cluster_directly(environ: dict[str, st
     assert proxy_exception(environ).get("no_proxy") == no_proxy
 
 
-@pytest.mark.long
 def test_a_task_runs_on_the_local_stage_without_an_address(running: Dts) -> None:
     done = running("submit", "--wait", "echo hello")
     assert (done.returncode, done.stdout) == (ExitCode.OK, "hello\n")
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("up")
 @pytest.mark.exhaustive
 def test_down_keeps_the_data_or_removes_everything_and_leaves_another_home_alone(
@@ -151,7 +149,6 @@ def test_down_keeps_the_data_or_removes_everything_and_leaves_another_home_alone
     assert running("submit", "--wait", "echo still").stdout == "still\n"
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("up")
 def test_down_ends_the_task_of_an_agent_that_was_killed(dts: Dts, home: Path, tmp_path: Path) -> None:
     dts("submit", f"echo $$ > {tmp_path}/task; cd /; sleep 1000")
@@ -173,7 +170,6 @@ def test_down_ends_the_task_of_an_agent_that_was_killed(dts: Dts, home: Path, tm
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_faults_change_the_states(running: Dts) -> None:
     def states() -> list[str]:
         return [one["state"] for one in shown(running).values()]
@@ -188,7 +184,6 @@ def test_faults_change_the_states(running: Dts) -> None:
     assert states() == ["running", "running"]
 
 
-@pytest.mark.long
 def test_if_one_fault_is_impossible_none_is_carried_out(running: Dts) -> None:
     unknown = running("fault", "kill", "agent-1", "agent-2")
     assert unknown.returncode == ExitCode.NOT_FOUND
@@ -198,7 +193,6 @@ def test_if_one_fault_is_impossible_none_is_carried_out(running: Dts) -> None:
     assert (again.returncode, again.stderr) == (ExitCode.REFUSED, "dts: can't start agent-1: it is running.\n")
 
 
-@pytest.mark.long
 def test_a_second_up_is_refused_and_changes_nothing(running: Dts) -> None:
     before = shown(running)
     for args in (("up", "1", "-d"), ("up", "1"), ("up", "1", "--agents", "2"), ("up", "2")):
@@ -207,7 +201,6 @@ def test_a_second_up_is_refused_and_changes_nothing(running: Dts) -> None:
     assert shown(running) == before
 
 
-@pytest.mark.long
 def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
     down, listed = dts("down"), dts("ps", "--json")
     assert (down.returncode, down.stderr) == (ExitCode.OK, "Nothing was running here.\n")
@@ -219,7 +212,6 @@ def test_if_nothing_runs_every_command_says_so(dts: Dts, home: Path) -> None:
         assert "`dts up 1 -d`" in done.stderr
 
 
-@pytest.mark.long
 def test_under_nohup_the_foreground_continues_without_its_terminal(
     home: Path, binary_of: Callable[[str], Path]
 ) -> None:
@@ -238,7 +230,6 @@ def test_under_nohup_the_foreground_continues_without_its_terminal(
     assert only_data_left_of(home)
 
 
-@pytest.mark.long
 def test_the_foreground_reports_changes_and_ends_after_down(
     foreground: "subprocess.Popen[str]", dts: Dts, home: Path
 ) -> None:
@@ -256,7 +247,6 @@ def test_the_foreground_reports_changes_and_ends_after_down(
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("sign", [signal.SIGINT, signal.SIGKILL])
 def test_an_interrupted_start_leaves_nothing(
     dts: Dts, home: Path, binary_of: Callable[[str], Path], sign: signal.Signals
@@ -280,14 +270,12 @@ def test_stage_1_has_one_agent_and_says_which_stage_has_more(dts: Dts, home: Pat
     assert not home.exists()
 
 
-@pytest.mark.long
 def test_an_unknown_stage_is_answered_with_the_existing_ones(dts: Dts) -> None:
     done = dts("up", "99")
     assert done.returncode == ExitCode.USAGE
     assert "there is no stage '99' here; stages: 1 (a task pushed into Redis runs)" in done.stderr
 
 
-@pytest.mark.long
 def test_a_home_without_write_permission_is_reported(dts: Dts) -> None:
     done = dts("up", "1", "-d", DTS_HOME="/proc/dts")
     assert done.returncode == ExitCode.USAGE
@@ -305,7 +293,6 @@ def test_a_missing_server_is_reported(home: Path, tmp_path_factory: pytest.TempP
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_a_member_that_does_not_start_is_reported_with_its_log_and_nothing_is_left(
     dts: Dts, home: Path, binary_of: Callable[[str], Path]
 ) -> None:
@@ -330,7 +317,6 @@ LIVES = {
 
 
 @pytest.mark.needs("root")
-@pytest.mark.long
 @pytest.mark.timed
 def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
     dts: Dts, home: Path, binary_of: Callable[[str], Path]
@@ -363,7 +349,6 @@ def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
 
 
 @pytest.mark.needs("root")
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_sigterm_to_all_processes_and_the_foreground_leaves_only_data(
     foreground: "subprocess.Popen[str]", dts: Dts, home: Path
@@ -390,7 +375,6 @@ def submitted(dts: Dts, content: str) -> str:
     return str(json.loads(dts("submit", "--json", content).stdout)["taskId"])
 
 
-@pytest.mark.long
 def test_the_addresses_replace_all_those_of_another_cluster(running: Dts) -> None:
     other = {
         "DTS_API_URL": "http://127.0.0.1:1",

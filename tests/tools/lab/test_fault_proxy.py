@@ -12,6 +12,8 @@ from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.stages import RoleCounts, stage
 from dts_tools.lab.until import until
 
+pytestmark = pytest.mark.long
+
 SHORT = 0.2
 """Data that is not held back arrives within this many seconds."""
 
@@ -62,7 +64,6 @@ def test_a_single_agent_has_no_cable() -> None:
     assert "cable" in [member.name for member in stage("2").members(RoleCounts(agents=2))]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_killed_cable_gets_its_ports_again_and_an_agent_behind_a_cut_one_works_after_the_repair() -> None:

@@ -20,6 +20,8 @@ from dts_tools.lab.stages import USUAL, MemberSpec, StageSpec, stage
 from dts_tools.lab.until import until
 from tests.tools.lab.members import nothing_left_of
 
+pytestmark = pytest.mark.long
+
 PROGRAM = """
 import os, signal, sys, time
 
@@ -85,7 +87,6 @@ def fork_servers() -> list[psutil.Process]:
     return [child for child in children if "dts_tools.lab.cluster.fork_server" in command_line_of(child.pid)]
 
 
-@pytest.mark.long
 def test_a_forked_role_has_its_own_command_line_arguments_environment_session_and_log(pair: Cluster) -> None:
     for member in pair.members():
         until(lambda member=member: command_line(member) == [shlex.join(member.argv)])  # type: ignore[misc]
@@ -93,7 +94,6 @@ def test_a_forked_role_has_its_own_command_line_arguments_environment_session_an
         until(lambda expected_line=expected_line, member=member: pair.log(member.name).read_text() == expected_line)  # type: ignore[misc]
 
 
-@pytest.mark.long
 def test_a_restarted_role_loads_its_modules_itself(pair: Cluster) -> None:
     pair.fault("kill", "two")
     assert pair.member("two").state == "dead"
@@ -102,7 +102,6 @@ def test_a_restarted_role_loads_its_modules_itself(pair: Cluster) -> None:
     assert command_line(pair.member("two")) == list(pair.member("two").argv)
 
 
-@pytest.mark.long
 def test_the_nursery_ends_after_the_start_and_its_members_keep_the_mark(pair: Cluster, home: Path) -> None:
     assert not fork_servers()
     found = {process.pid for process in marked(MARK, str(Home(home).path))}
@@ -116,7 +115,6 @@ def damaged(home: Path, package: Path) -> Iterator[Cluster]:
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(damaged: Cluster) -> None:
     first, line = damaged.member("two"), "be two python -m a_stage green True True\n"
     until(lambda: damaged.log("two").is_file() and damaged.log("two").read_text() == line)
@@ -128,7 +126,6 @@ def test_if_members_will_be_killed_the_nursery_stays_and_forks_them_again(damage
     assert command_line(second) == [shlex.join(second.argv)]
 
 
-@pytest.mark.long
 def test_the_processor_time_of_an_ended_member_still_counts_for_its_owner(home: Path, package: Path) -> None:
     (package / "__main__.py").write_text(WORKS)
     with Cluster.owned(home, roles_of(package, "one", "two")) as cluster:
@@ -141,7 +138,6 @@ def test_the_processor_time_of_an_ended_member_still_counts_for_its_owner(home: 
         until(lambda: sum(parent.cpu_times()[2:4]) >= before + 0.05)
 
 
-@pytest.mark.long
 def test_a_killed_nursery_is_replaced_by_normal_starts(damaged: Cluster) -> None:
     (server_process,) = fork_servers()
     server_process.kill()
@@ -150,7 +146,6 @@ def test_a_killed_nursery_is_replaced_by_normal_starts(damaged: Cluster) -> None
     until(lambda: "by itself" in damaged.log("two").read_text())
 
 
-@pytest.mark.long
 def test_the_nursery_survives_the_cluster_and_does_not_count_as_a_leftover(damaged: Cluster) -> None:
     before = fork_servers()
     assert damaged.down() == TeardownResult(["two", "one"], 0)
@@ -158,7 +153,6 @@ def test_the_nursery_survives_the_cluster_and_does_not_count_as_a_leftover(damag
     assert fork_servers() == before
 
 
-@pytest.mark.long
 def test_clusters_share_the_nursery_and_see_only_their_own_settings(
     damaged: Cluster, package: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -173,7 +167,6 @@ def test_clusters_share_the_nursery_and_see_only_their_own_settings(
     assert [member.state for member in damaged.members()] == ["running", "running"]
 
 
-@pytest.mark.long
 def test_its_visible_environment_has_no_secrets(pair: Cluster) -> None:
     for member in pair.members():
         shown = Path(f"/proc/{member.pid}/environ").read_text()
@@ -197,7 +190,6 @@ def test_loading_has_a_time_limit(home: Path, package: Path, monkeypatch: pytest
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_a_role_that_ends_soon_is_dead_and_its_log_has_the_reason(home: Path, package: Path) -> None:
     (package / "__main__.py").write_text(ENDS_SOON)
     cluster = Cluster.up(home, roles_of(package, "one", "two"))
@@ -217,7 +209,6 @@ def test_a_single_role_is_started_without_a_nursery(home: Path, package: Path) -
         cluster.down()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("real", [False, True])
 def test_modules_that_roles_import_later_are_loaded_too(real: bool) -> None:
     specs = [spec for spec in stage("5").members(USUAL) if real or not spec.real]

@@ -33,6 +33,7 @@ def test_redis_refuses_clients_without_the_password_also_after_a_restart(profile
             cluster.start("redis")
 
 
+@pytest.mark.long
 def test_each_cluster_has_its_own_password(embedded: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with Cluster.temporary(SERVERS_ONLY, embedded) as one:
         monkeypatch.setenv("REDISCLI_AUTH", one.environment["REDISCLI_AUTH"])
@@ -67,6 +68,7 @@ def test_the_password_is_on_no_command_line_and_in_no_log_or_task(home: Path, em
         )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("from_an_older_version", [False, True])
 def test_only_the_owner_can_open_the_folders(home: Path, embedded: str, from_an_older_version: bool) -> None:
     if from_an_older_version:
@@ -82,6 +84,7 @@ def test_folders_of_another_user_are_refused(home: Path, monkeypatch: pytest.Mon
         Cluster.up(home, SERVERS_ONLY)
 
 
+@pytest.mark.long
 def test_a_crashed_cluster_without_a_password_gets_one(home: Path, embedded: str) -> None:
     old = Cluster.up(home, SERVERS_ONLY, embedded)
     old.fault("kill", "redis")

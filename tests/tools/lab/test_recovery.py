@@ -24,6 +24,8 @@ from tests.tools.demo.terminal.screen import Screen
 from tests.tools.lab.members import SERVER_AND_SLEEPER, Run, asleep, nothing_left_of, settled, shell, stage_of, states
 from tests.tools.lab.test_commands import COMMAND, run_dts
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def first(home: Path, embedded: str) -> Iterator[Cluster]:
@@ -131,7 +133,6 @@ def test_a_state_that_a_power_failure_damaged_costs_no_data(home: Path, embedded
         assert cluster.cleared.members == []
 
 
-@pytest.mark.long
 def test_a_failed_start_keeps_the_data_that_was_there(home: Path, first: Cluster, embedded: str) -> None:
     first.down(keep_data=True)
     failing = stage_of(REDIS, shell("agent-1", "exit 3", role="agent"))
@@ -143,7 +144,6 @@ def test_a_failed_start_keeps_the_data_that_was_there(home: Path, first: Cluster
         assert cluster.cleared.members == []
 
 
-@pytest.mark.long
 def test_data_that_redis_can_not_read_is_explained_and_kept(home: Path, first: Cluster, embedded: str) -> None:
     first.down(keep_data=True)
     (snapshot,) = Home(home).data.glob("redis/appendonlydir/*.base.rdb")
@@ -157,7 +157,6 @@ def test_data_that_redis_can_not_read_is_explained_and_kept(home: Path, first: C
         assert cluster.cleared.members == []
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Path, binary_of: BinaryOf) -> None:
     binary_of("real")
@@ -179,7 +178,6 @@ def test_a_stage_that_was_killed_continues_with_its_schedules_and_tasks(home: Pa
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("zookeeper")
 @pytest.mark.exhaustive
 def test_tasks_run_after_a_change_of_the_profile(home: Path, binary_of: BinaryOf) -> None:
@@ -191,7 +189,6 @@ def test_tasks_run_after_a_change_of_the_profile(home: Path, binary_of: BinaryOf
         dts(home, "down", "--keep-data")
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("embedded")
 @pytest.mark.exhaustive
 def test_the_end_of_the_foreground_leaves_only_the_data_with_the_schedules(home: Path) -> None:
@@ -219,7 +216,6 @@ def on_terminal(home: Path, *args: str) -> Screen:
     return Screen(args, {**os.environ, "DTS_HOME": str(home)}, size=(40, 400))
 
 
-@pytest.mark.long
 def test_on_a_terminal_down_asks_before_it_deletes_schedules(home: Path, first: Cluster) -> None:
     with on_terminal(home, "down") as screen:
         screen.shows("with 0 tasks and 1 schedule.\nDelete it? [y/N]")
@@ -246,7 +242,6 @@ def test_on_a_terminal_down_asks_after_a_crash(home: Path, embedded: str) -> Non
         assert cluster.cleared.members == []
 
 
-@pytest.mark.long
 def test_on_a_terminal_down_does_not_ask_without_schedules(home: Path, embedded: str) -> None:
     Cluster.up(home, SERVERS_ONLY, embedded)
     with on_terminal(home, "down") as screen:
@@ -254,7 +249,6 @@ def test_on_a_terminal_down_does_not_ask_without_schedules(home: Path, embedded:
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_kept_data_is_deleted_only_on_request(home: Path, first: Cluster) -> None:
     first.down(keep_data=True)
     assert "`dts down --delete-data` deletes it" in run_dts(home, "down").stderr
@@ -263,7 +257,6 @@ def test_kept_data_is_deleted_only_on_request(home: Path, first: Cluster) -> Non
     assert nothing_left_of(home)
 
 
-@pytest.mark.long
 def test_infra_continues_with_its_data_after_a_crash(home: Path, binary_of: BinaryOf) -> None:
     binary_of("real")
     addresses = dts(home, "infra", "up", "-d", "--only", "redis")

@@ -17,6 +17,8 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.lab.members import SERVER_AND_SLEEPER, nothing_left_of, shell, stage_of
 from tests.tools.lab.test_commands import run_dts
 
+pytestmark = pytest.mark.long
+
 SMALL = RoleCounts(agents=1, schedulers=1, managers=1, apis=2)
 
 
@@ -26,7 +28,6 @@ def taken_port() -> Iterator[int]:
         yield other.getsockname()[1]
 
 
-@pytest.mark.long
 def test_the_first_api_listens_on_the_given_address(home: Path, embedded: str) -> None:
     address = f"localhost:{next(free_ports())}"
     with Cluster.owned(home, stage("4"), embedded, sizes=SMALL, env={"DTS_API_LISTEN": address}) as cluster:
@@ -87,7 +88,6 @@ def test_a_durable_redis_writes_each_change_to_disk(embedded: str, durability: s
 
 
 @pytest.mark.usefixtures("embedded")
-@pytest.mark.long
 def test_settings_and_options_without_an_effect_are_named(home: Path) -> None:
     given = {"DTS_SLOT": "3", "DTS_AGENT": "mine", "DTS_API_LISTEN": "127.0.0.1:0"}
     done = run_dts(home, "up", "1", "-d", "--apis", "2", **given)

@@ -10,6 +10,8 @@ from dts_client import Client
 from stage5_ops.history.local_storage import variables
 from tests.tools.lab.test_commands import DTS
 
+pytestmark = pytest.mark.long
+
 SMALL = ("-d", "--agents", "1", "--schedulers", "1", "--managers", "1")
 
 
@@ -20,7 +22,6 @@ def test_the_users_own_files_are_used_but_not_those_of_another_cluster() -> None
     assert set(variables(data, {"DTS_SECRET_KEYS": "/etc/keys"})) == {"DTS_ARCHIVE_URL", "DTS_ARCHIVE_FILES"}
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("embedded")
 @pytest.mark.exhaustive
 def test_files_and_secrets_work_and_stage_4_still_starts_on_the_same_data(home: Path, tmp_path: Path) -> None:

@@ -18,6 +18,8 @@ from dts_tools.lab.stages import SERVERS_ONLY, MemberSpec
 from dts_tools.lab.until import until
 from tests.tools.lab.members import SERVER_AND_SLEEPER, asleep, nothing_left_of, settled, shell, stage_of, states
 
+pytestmark = pytest.mark.long
+
 FENCED = """
 import os, sys, time
 from pathlib import Path
@@ -111,7 +113,6 @@ def _fences_have_to_be_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teardown, "end", lambda processes, steps=KILL: usual(processes, steps))
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("_fences_have_to_be_killed")
 @pytest.mark.parametrize(("more", "left"), [((), 0), (("goes on",), 1)])
 @pytest.mark.timed

@@ -14,6 +14,7 @@ from dts_tools.lab.home import ClusterMember, Home, LocalClusterState
 from dts_tools.lab.stages import stage
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("profile", "registry", "bus", "servers", "options"),
     [
@@ -37,6 +38,7 @@ def test_only_the_chosen_servers_start_also_after_a_crash(
     assert spec.package == "stage3_kafka"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "error"),
     [

@@ -23,6 +23,8 @@ from dts_tools.lab.until import until
 from tests.conftest import OwnServers
 from tests.tools.lab.members import only_data_left_of
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def client_of(cluster: Cluster, session: float = 10.0) -> Iterator[KazooClient]:
@@ -54,7 +56,6 @@ def test_it_listens_only_on_the_loopback_address(zookeeper: Cluster) -> None:
         pass
 
 
-@pytest.mark.long
 def test_three_nodes_replicate_their_data(ensemble: Cluster) -> None:
     assert len(ensemble.environment["DTS_ZOOKEEPER"].split(",")) == 3
     assert [member.name for member in ensemble.members()] == ["zookeeper-1", "zookeeper-2", "zookeeper-3"]
@@ -71,7 +72,6 @@ def test_three_nodes_replicate_their_data(ensemble: Cluster) -> None:
         client.delete("/shared")
 
 
-@pytest.mark.long
 def test_a_node_that_restarts_first_waits_for_the_others(ensemble: Cluster) -> None:
     for member in ensemble.members():
         ensemble.fault("kill", member.name)
@@ -82,7 +82,6 @@ def test_a_node_that_restarts_first_waits_for_the_others(ensemble: Cluster) -> N
     ensemble.start("zookeeper-3")
 
 
-@pytest.mark.long
 def test_after_a_crash_it_restarts_with_its_port_and_data(own_servers: OwnServers) -> None:
     cluster = own_servers("zookeeper")
     where = cluster.environment
@@ -96,7 +95,6 @@ def test_after_a_crash_it_restarts_with_its_port_and_data(own_servers: OwnServer
         assert client.get("/kept")[0] == b"yes"
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_an_ensemble_keeps_its_data_on_other_ports_and_avoids_those_that_other_programs_take(
     tmp_path: Path, zookeeper: Cluster, monkeypatch: pytest.MonkeyPatch

@@ -18,6 +18,8 @@ from dts_tools.learning_path.reading import reading_guide
 from dts_tools.testing.stage import StageFactory
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -73,7 +75,6 @@ def test_the_files_are_those_that_the_readmes_and_the_guide_recommend() -> None:
     assert set(FIRST_FILES[5]) < set(reading_guide(5, "en").files)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("number", ["2", "3", "4"])
 def test_a_running_stage_starts_and_ends_a_task_as_shown(dts_stage: StageFactory, number: str, tmp_path: Path) -> None:
     design = design_of(stage(number))

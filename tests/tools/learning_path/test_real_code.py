@@ -16,6 +16,8 @@ from dts_tools.learning_path.reading import DATA, reading_guide
 from dts_tools.learning_path.source import ExcerptError, Place, cut
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 MOST_LINES = 25
 STAGES = range(1, 6)
 PYTHON = """\

@@ -17,10 +17,11 @@ from dts_tools.testing.stage import StageFactory
 from tests.support.doc_pages import ROOT
 from tests.tools.demo.engine.conftest import LONG_LEASES
 
+pytestmark = pytest.mark.long
+
 READMES = sorted(ROOT.glob("stage*_*/README.md"))
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.parametrize("page", [*READMES, ROOT / "docs/replay.md"], ids=lambda page: page.parent.name)
 def test_the_example_on_a_page_passes(page: Path, dts_stage: StageFactory) -> None:
@@ -96,7 +97,6 @@ def test_waiting_for_a_task_that_has_failed_ends_with_its_output(dts_stage: Stag
         stage.wait(stage.submit("echo no such customer; exit 3"), within=600)
 
 
-@pytest.mark.long
 def test_each_member_has_its_own_log_and_two_stages_share_nothing(dts_stage: StageFactory) -> None:
     one, other = dts_stage(2, agents=2, settings=LONG_LEASES), dts_stage(1, settings=LONG_LEASES)
     task = one.submit("true")
@@ -134,7 +134,6 @@ def test_a_stage_with_frozen_and_dead_members_leaves_no_thread() -> None:
     assert threading.Thread.start is start
 
 
-@pytest.mark.long
 def test_a_stage_with_servers_leaves_no_port_open() -> None:
     def listening() -> set[int]:
         return {port.laddr.port for port in psutil.Process().net_connections() if port.status == psutil.CONN_LISTEN}
@@ -148,7 +147,6 @@ def test_a_stage_with_servers_leaves_no_port_open() -> None:
     assert listening() <= before
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_the_next_boot_reports_the_result_that_a_killed_agent_has_on_disk(
     dts_stage: StageFactory, tmp_path: Path
@@ -170,7 +168,6 @@ def test_the_next_boot_reports_the_result_that_a_killed_agent_has_on_disk(
     assert stage.wait(task, within=60)["attempt"] == "1"
 
 
-@pytest.mark.long
 def test_functions_go_to_the_stage_of_each_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     code = "from dts_client import submittable\n@submittable(files=['words.py'])\ndef count(text): return len(text)"
     (tmp_path / "words.py").write_text(code)

@@ -23,6 +23,8 @@ from tests.support.doc_pages import ROOT
 from tests.support.patience import SETTINGS
 from tests.support.servers import FakeRedisServer
 
+pytestmark = pytest.mark.long
+
 EXAMPLES = ROOT / "examples/own_parts"
 PAGE = (ROOT / "docs/own-parts.md").read_text()
 QUEUE, REGISTRY = "sqlite_queue:SqliteQueue", "file_registry:FileRegistry"
@@ -55,14 +57,12 @@ def test_the_page_shows_the_code_of_the_examples() -> None:
     assert [any(block in file.read_text() for file in EXAMPLES.glob("*.py")) for block in blocks] == [True] * 4
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_the_examples_pass_their_contracts() -> None:
     ran = shell("pytest --timeout 120 -W error::pytest.PytestUnknownMarkWarning")
     assert ran.returncode == 0, ran.stdout
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_examples_carry_stage_3() -> None:
     (script,) = re.findall(r"^```sh\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
@@ -73,7 +73,6 @@ def test_the_examples_carry_stage_3() -> None:
     assert "scheduler-" in Path("registry.json").read_text()
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_contracts_find_mistakes() -> None:
     change(QUEUE, "id <= ?", "? > 0")
@@ -100,7 +99,6 @@ def test_the_contract_finds_a_queue_that_loses_the_messages_of_a_dead_reader(mon
             contract.test_the_messages_of_a_reader_that_died_are_delivered_again(harness)
 
 
-@pytest.mark.long
 def test_up_starts_no_role_on_a_broken_queue() -> None:
     change(QUEUE, "INSERT INTO", "INSERT ONTO")
     ran = shell(f"dts up 3 -d --bus {QUEUE} && dts down")
@@ -132,7 +130,6 @@ def test_the_trial_names_a_mistake(part: str, old: str, new: str, seen: str, mon
     assert seen in check.seen
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
     change(QUEUE, '"queues.db"', '"file:queues?mode=memory&cache=shared", uri=True')
@@ -141,7 +138,6 @@ def test_the_trial_finds_parts_that_work_only_within_one_process() -> None:
     assert ["only within one process" in check.seen for check in own_parts.transport_checks(settings)] == [True, True]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_verify_passes_on_the_examples_after_the_managers_were_killed() -> None:

@@ -14,6 +14,8 @@ from dts_tools.tiny.shows import TOUR, missing, shows_of
 from dts_tools.tiny.versions import VERSIONS
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 LIBRARIES = {"redis", "kazoo", "kafka", "flask", "rpyc"}
 FILES = sorted({program.file for version in VERSIONS.values() for program in version.programs})
 READMES = [(stage, page) for stage in VERSIONS for page in sorted(ROOT.glob(f"stage{stage}_*/README*.md"))]

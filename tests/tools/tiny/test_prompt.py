@@ -20,6 +20,8 @@ from dts_tools.tiny.screen import Screen
 from dts_tools.tiny.versions import VERSIONS
 from tests.support.macos import DTS, as_on_macos
 
+pytestmark = pytest.mark.long
+
 TEXTS = load("dts_tools.tiny", "en")
 
 
@@ -68,7 +70,6 @@ def test_the_printed_commands_run_a_file_by_hand(first: Playground) -> None:
             agent.kill()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGHUP, signal.SIGKILL], ids=lambda number: number.name)
 def test_no_process_is_left_not_even_the_command_of_a_killed_agent(ending: signal.Signals, tmp_path: Path) -> None:
     printed, temporary = tmp_path / "printed", tmp_path / "tmp"

@@ -10,6 +10,8 @@ from tests.upgrade.compare.cases import all_cases
 from tests.upgrade.compare.comparison import CHECKOUT, comparing
 from tests.upgrade.compare.facts import Fact, find_differences
 
+pytestmark = pytest.mark.long
+
 
 def _undoes_canary(shape: Shape) -> bool:
     return shape.staging == "canary" and shape.deploy == shape.undo == "each" and shape.undo_needs_all
@@ -36,7 +38,6 @@ def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> N
         assert comparison.shrink("line +output, -output", longer).events == cases["output 1"][:2]
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_checkout_does_not_differ_from_itself(tmp_path: Path) -> None:
     cases = dict(all_cases(2))

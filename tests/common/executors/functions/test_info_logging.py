@@ -7,6 +7,8 @@ import pytest
 from tests.common.executors.conftest import Attempt, Start
 from tests.common.executors.functions.conftest import django_task
 
+pytestmark = pytest.mark.long
+
 LOGGER = "import logging; log = logging.getLogger(__name__)"
 LINES = "log.debug('d'); log.info('i'); log.warning('w')"
 DICT = {"version": 1, "handlers": {"h": {"class": "logging.StreamHandler"}}, "loggers": {"app": {"handlers": ["h"]}}}
@@ -39,7 +41,6 @@ def test_the_functions_of_the_module_are_no_setup(call: Start) -> None:
     assert logged(call(code)) == ["INFO:root:r", "INFO:app:i", "WARNING:app:w"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("setup", SETUPS)
 def test_a_setup_at_the_import_applies(call: Start, setup: str) -> None:
     assert logged(call(f"{LOGGER}; {setup}\ndef run(): {LINES}")) == SETUPS[setup].split()
@@ -60,13 +61,11 @@ def test_a_call_without_logging_does_not_load_it(call: Start) -> None:
     assert logged(call("import sys\ndef run(): print('logging' in sys.modules)")) == ["False"]
 
 
-@pytest.mark.long
 def test_flask_logs_in_its_own_format(call: Start) -> None:
     lines = logged(call(f"import flask; log = flask.Flask(__name__).logger\ndef run(): {LINES}"))
     assert [line.partition("] ")[2] for line in lines] == ["INFO in app: i", "WARNING in app: w"]
 
 
-@pytest.mark.long
 def test_an_installed_django_application_logs_with_the_default_settings(call: Start, tmp_path: Path) -> None:
     code = f"{LOGGER}\nfrom dts_client.django import base\n@base.task\ndef run(): {LINES}"
     (tmp_path / "site-packages/shop.py").write_text(code)
@@ -79,7 +78,6 @@ def test_a_library_may_wrap_the_call_of_handlers_as_sentry_2_does(call: Start, t
     assert logged(call(f"import web; {LOGGER}\ndef run(): {LINES}; web.get()")) == ["i", "w", "w"]
 
 
-@pytest.mark.long
 def test_structlog_logs_for_its_caller(call: Start, tmp_path: Path) -> None:
     logger = "import structlog; log = structlog.get_logger()"
     setup = "structlog.configure([lambda *given: given[2]['event']], logger_factory=structlog.stdlib.LoggerFactory())"

@@ -6,6 +6,8 @@ from common.domain.result import Reason, exit_result, stopped_result
 from tests.common.executors.conftest import Attempt, Start
 from tests.common.executors.functions.conftest import django_task
 
+pytestmark = pytest.mark.long
+
 HELPERS = """
 import os, sys, threading, time
 
@@ -102,7 +104,6 @@ def test_a_child_that_is_terminated_right_after_its_fork_ends(call: Start) -> No
     assert (attempt.result().exit_code, attempt.log) == (0, "cleaned\n")
 
 
-@pytest.mark.long
 def test_an_async_task_of_django_can_call_sync_code_in_its_clean_up(call: Start) -> None:
     code = (
         f"{HELPERS}{ASYNC}from asgiref.sync import sync_to_async\nfrom dts_client.django import base\n"

@@ -13,6 +13,8 @@ from stage5_ops.agents.capacity.slots import slots_warning
 from tests.stage2.conftest import StoppedClock
 from tests.tools.doctor.test_cgroups import Machine
 
+pytestmark = pytest.mark.long
+
 HALF_GIB = str(512 << 20)
 
 

@@ -8,6 +8,8 @@ from common.features.stage5.script_header import ScriptHeader, read_header
 from stage5_ops.system.pages.fields import form_values, submission_of
 from tests.stage5.agents.dependencies.wheels import script
 
+pytestmark = pytest.mark.long
+
 
 def test_order_spelling_and_other_tools_make_no_difference() -> None:
     plain = read_header(script("my-lib>=1,<2", "rich", more='requires-python = ">=3.11"'))

@@ -13,6 +13,8 @@ from stage5_ops.agents.enrollment.join_command import choose_url
 from stage5_ops.agents.enrollment.token_format import JoinToken
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 PUBLIC = "https://dts.example.com"
 
 
@@ -44,7 +46,6 @@ def test_a_wrong_option_is_named(options: str) -> None:
     assert (result.exit_code, options.partition(" ")[0] in message) == (2, True)
 
 
-@pytest.mark.long
 def test_an_admin_prints_the_command_and_revokes_token_and_agent(site: Site) -> None:
     made = site.dts("agent", "token", "--label", "role=db", "--uses", "2")
     *words, token = shlex.split(made.stdout)
@@ -57,7 +58,6 @@ def test_an_admin_prints_the_command_and_revokes_token_and_agent(site: Site) -> 
     assert [site.dts("agent", "revoke", name).returncode for name in ("db1", "db2")] == [0, 3]
 
 
-@pytest.mark.long
 def test_a_restored_server_knows_its_agents_and_who_was_revoked(site: Site, tmp_path: Path) -> None:
     made = json.loads(site.dts("agent", "token", "--data", site.server.data, "--uses", "3", "--json").stdout)
     assert (made["url"], [join(site, made["token"], name) for name in ("kept", "stolen")]) == (site.url, [200, 200])

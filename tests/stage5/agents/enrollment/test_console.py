@@ -16,6 +16,8 @@ from tests.stage5.agents.enrollment.conftest import join
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.test_layout import FAULTS
 
+pytestmark = pytest.mark.long
+
 FORM = {"labels": "role=db, zone=a", "lifetime": "hour", "uses": "1", "reuse": ""}
 
 
@@ -86,7 +88,6 @@ def test_a_wrong_form_is_shown_again_with_the_reason(make_api: MakeApi, form: di
     assert (shown.status, message in shown.text, "<b>" in shown.text) == (422, True, False)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("width", "height", "language"), [(1400, 900, "en"), (390, 844, "zh-CN")])
 @pytest.mark.exhaustive
 def test_an_admin_copies_the_command_and_revokes_the_agent(
@@ -113,7 +114,6 @@ def test_an_admin_copies_the_command_and_revokes_the_agent(
     assert (page.run(FAULTS), page.complaints()) == ([], [])
 
 
-@pytest.mark.long
 def test_the_buttons_of_a_machine_do_not_touch(
     chrome: Chrome, api: ConsoleApp, admin: str, backend: ConsoleBackend
 ) -> None:

@@ -8,6 +8,8 @@ import pytest
 from stage5_ops.agents.enrollment.install_source import UNKNOWN, InstallSource, install_source
 from stage5_ops.agents.enrollment.join_command import ssh_host
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("url", "shown"),

@@ -1,5 +1,7 @@
 """Changing the labels of a joined agent, by the REST API and in the console."""
 
+import pytest
+
 from tests.stage5.access.tokens.conftest import ask
 from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.agents.enrollment.conftest import join, new_token
@@ -20,6 +22,7 @@ def test_labels_change_and_a_repeated_join_keeps_them(api: ConsoleApp, admin: st
     assert "revoked" in ask(api, admin, "POST", LABELS, remove=["role"]).json["detail"]
 
 
+@pytest.mark.long
 def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens) -> None:
     api = make_api(api_tokens=tokens.path)
     join(api, new_token(api, tokens.admin, labels={"role": "db", "old": "1"}))

@@ -12,6 +12,8 @@ from stage5_ops.agents.http.program.messages import Refused
 from stage5_ops.agents.http.program.request import build_request
 from stage5_ops.agents.http.program.variables import Variables
 
+pytestmark = pytest.mark.long
+
 URL = "http://app.invalid"
 ODD = '09:00 <a> & "b" \\ ]]> 结\n$TASK_ID'
 

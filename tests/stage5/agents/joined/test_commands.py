@@ -69,6 +69,7 @@ def began(file: Path) -> None:
     until(Path(f"{file}.began").exists, within=60, what="the task to begin")
 
 
+@pytest.mark.long
 def test_a_joined_agent_loads_no_library_of_the_servers() -> None:
     code = "import sys, stage5_ops.agents.joined.__main__; print(*{name.partition('.')[0] for name in sys.modules})"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()

@@ -54,6 +54,7 @@ def join(folder: Path, url: str, fingerprint: str, environ: dict[str, str] | Non
     Enrollment(directory, environ or {}, SystemClock()).join(Membership(url, "db1"), token)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "url",
     ["http://dts.test", "http://127.0.0.1.test", "dts.test:8443", "https://", "https://a:b@dts.test", "ftp://x",
@@ -65,11 +66,13 @@ def test_an_unsafe_or_invalid_url_is_refused_without_repeating_it(url: str) -> N
     assert "dts_join" not in str(refusal.value)
 
 
+@pytest.mark.long
 def test_equal_urls_are_written_in_one_way() -> None:
     assert ServerAddress.parse(" HTTPS://DTS.test:8443/Ops/dts/ ").url == "https://dts.test:8443/Ops/dts"
     assert ServerAddress.parse("http://[::1]:8080/").host == "::1"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("host", "no_proxy", "direct"),
     [
@@ -88,12 +91,14 @@ def test_no_proxy_names_the_servers_that_are_reached_directly(host: str, no_prox
     assert route.open(1).host == (host if direct else "proxy.test")
 
 
+@pytest.mark.long
 def test_an_unusable_proxy_is_named_without_its_password() -> None:
     with pytest.raises(BadSetting, match="HTTPS_PROXY") as refusal:
         ServerAddress.parse("https://dts.test").route("", {"https_proxy": "socks5://me:hunter2@proxy.test"})
     assert "hunter2" not in str(refusal.value)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("hours", [-1, 1])
 def test_the_pinned_ca_is_trusted_if_clocks_are_an_hour_apart(server: ReverseProxy, tmp_path: Path, hours: int) -> None:
     with https(server, tmp_path, hours) as (port, ca), pytest.raises(WrongServer, match="404"):
@@ -101,6 +106,7 @@ def test_the_pinned_ca_is_trusted_if_clocks_are_an_hour_apart(server: ReversePro
     assert server.seen == ["/agent/v1/join"]
 
 
+@pytest.mark.long
 def test_a_clock_that_is_days_behind_is_named(server: ReverseProxy, tmp_path: Path) -> None:
     with https(server, tmp_path, 72) as (port, ca), pytest.raises(Untrusted, match="Check the clocks"):
         join(tmp_path, f"https://{LOOPBACK}:{port}", ca.fingerprint)
@@ -116,6 +122,7 @@ def test_the_token_is_not_sent_to_a_server_with_another_ca(server: ReverseProxy,
     assert not server.seen
 
 
+@pytest.mark.long
 def test_the_token_is_not_sent_to_a_server_that_only_shows_the_ca(server: ReverseProxy, tmp_path: Path) -> None:
     real, file = CertificateAuthority.open(tmp_path / "real"), tmp_path / "other.pem"
     CertificateAuthority.open(tmp_path / "other").issue(file, [LOOPBACK])
@@ -135,6 +142,7 @@ def test_the_proxy_gets_its_login_and_looks_up_the_name(server: ReverseProxy, tm
             join(tmp_path, "https://other.test", ca.fingerprint, environ)
 
 
+@pytest.mark.long
 def test_a_lookup_that_hangs_does_not_outlast_the_time_limit() -> None:
     answered = threading.Event()
 
@@ -147,6 +155,7 @@ def test_a_lookup_that_hangs_does_not_outlast_the_time_limit() -> None:
     answered.set()
 
 
+@pytest.mark.long
 def test_a_connection_that_was_closed_while_idle_is_replaced_at_once(
     server: ReverseProxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -158,6 +167,7 @@ def test_a_connection_that_was_closed_while_idle_is_replaced_at_once(
         assert connection.send("/b", b"", 30).status == 404
 
 
+@pytest.mark.long
 def test_closing_ends_a_request_that_waits() -> None:
     errors: list[Exception] = []
 

@@ -18,6 +18,8 @@ from stage5_ops.agents.gateway.manager.needs import MAX_GRANTED_BYTES, MAX_GRANT
 from stage5_ops.agents.joined.http import Response
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, ended
 
+pytestmark = pytest.mark.long
+
 
 class Machine(Joined):
     def __init__(self, redis: Redis, work_dir: Path) -> None:

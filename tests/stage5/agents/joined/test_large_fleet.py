@@ -35,6 +35,8 @@ from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, pro
 from tests.stage5.agents.joined.servers import Site
 from tests.support.patience import PATIENCE
 
+pytestmark = pytest.mark.long
+
 BUSY = problem("UNAVAILABLE")._replace(retry_after=8, overloaded=True)
 
 
@@ -134,7 +136,6 @@ def test_output_goes_at_once_while_somebody_reads_it(agent: Member, redis: Redis
     assert agent.log("a") == b"12"
 
 
-@pytest.mark.long
 def test_a_real_agent_sends_small_parts_only_to_a_follower(tmp_path: Path) -> None:
     with Site(tmp_path) as site, site.start().store() as store, site.client() as client:
         store.redis.zadd("joined:leases", {f"other-{number}": 2**50 for number in range(200)})

@@ -28,6 +28,8 @@ from tests.stage5.agents.joined.proxies import ReverseProxy
 from tests.stage5.agents.joined.test_connections import https, join
 from tests.support.patience import PATIENCE
 
+pytestmark = pytest.mark.long
+
 MEMBER = Membership("https://first", "db1")
 Pair = tuple[ReverseProxy, ReverseProxy]
 
@@ -45,7 +47,6 @@ def pair() -> Iterator[Pair]:
         yield first, second
 
 
-@pytest.mark.long
 def test_learned_addresses_outlast_a_restart_until_they_are_forgotten(directory: AgentDirectory) -> None:
     KnownServers(directory, MEMBER, {}).learn(["https://a", "https://b", "http://127.0.0.1:1", "http://c", "?"])
     servers = KnownServers(directory, MEMBER, {})

@@ -27,6 +27,8 @@ from stage5_ops.base.agent_api.protocol import LONGEST_WAIT
 from tests.stage2.conftest import StoppedClock
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, ended, problem
 
+pytestmark = pytest.mark.long
+
 HTML = b"<html><h1>Oops</h1></html>"
 
 

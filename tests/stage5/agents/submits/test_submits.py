@@ -18,6 +18,8 @@ from dts_client.testing import LocalTasks
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.hosting.server.running import OWN_USER
 
+pytestmark = pytest.mark.long
+
 HERE = Path(__file__).parent
 MACHINES = [{"at": "server"}, {"at": "second"}]
 
@@ -81,7 +83,6 @@ def test_in_the_test_mode_a_task_with_its_own_token_needs_no_option(
 
 
 @pytest.mark.needs("root", "bwrap")
-@pytest.mark.long
 @pytest.mark.usefixtures("folder")
 def test_tasks_submit_tasks_on_both_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     settings = {"DTS_SLOTS": "4", "DTS_USERS": f"{OWN_USER},daemon"}
@@ -128,7 +129,6 @@ def check_worker(shop: Any, admin: Client, labels: dict[str, str]) -> None:
     assert [admin.log(call) for call in calls] == ["***\n"] * 2
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("folder")
 def test_each_way_to_wait_for_a_blocked_child_ends_with_the_reason(tmp_path: Path) -> None:
     start = "import asyncio, dts_client as d; c = d.Client(); t = c.submit('true', limits={'KEY': 1}); "

@@ -21,6 +21,8 @@ from common.startup.announcer import FeatureAnnouncer
 from stage1_mvp.agent.intake import Intake, decode, encode
 from tests.stage5.agents.unreachable.waiting import Outage
 
+pytestmark = pytest.mark.long
+
 Submit = Callable[[StoreService, dict[str, Any]], object]
 TASKS = [
     {"content": "true", "onAgentLost": "wait"},

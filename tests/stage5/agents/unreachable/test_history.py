@@ -15,6 +15,8 @@ from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.waiting import PAST, Outage, seconds
 from tests.tools.doctor.history.notation import DAWN, DONE, LOST, NOW, ONCE, RUN, SUBMIT, task, violations_of
 
+pytestmark = pytest.mark.long
+
 
 def violated(outage: Outage) -> list[str]:
     report = check_all_histories((outage.redis, outage.keys), CheckSettings(0), RecordPaths())

@@ -12,6 +12,8 @@ from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.test_history import violated
 from tests.stage5.agents.unreachable.waiting import Outage
 
+pytestmark = pytest.mark.long
+
 WAYS = ("AGENT_STOPPED", "FENCED", "AGENT_LOST", "AGENT_ERROR", "no lease", "not in its heartbeat")
 
 

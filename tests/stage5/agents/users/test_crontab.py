@@ -9,6 +9,8 @@ from dts_tools.crontab.agents import for_agents
 from dts_tools.crontab.parsing import parse_crontab
 from dts_tools.crontab.plan import ImportOptions, ImportStep, plan_import
 
+pytestmark = pytest.mark.long
+
 STAGE_5 = ImportOptions(new_users=True, new_wait=True)
 
 

@@ -27,6 +27,8 @@ from tests.stage5.history.archive.moving.world import HASH_LEAVES, World
 from tests.stage5.history.artifacts.conftest import System, make_system
 from tests.stage5.history.bundles.conftest import system
 
+pytestmark = pytest.mark.long
+
 __all__ = ["make_system", "system"]
 
 LARGE = json.dumps(["报告" * 100_000], ensure_ascii=False)
@@ -110,7 +112,6 @@ def test_a_command_with_files_waits_for_an_agent_that_writes_them(redis: Redis) 
     assert (rig.task("a").spec.env, rig.task("a").spec.kwargs) == ({"PARAM_X": "true"}, {})
 
 
-@pytest.mark.long
 def test_the_archive_keeps_a_large_value_and_the_console_shortens_it(system: System) -> None:
     assert system.archive
     assert Sender(system.redis).report() == LARGE

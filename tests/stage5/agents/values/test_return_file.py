@@ -19,6 +19,7 @@ def read(folder: Path, data: bytes, returns: str, *secrets: str) -> object:
     return json.loads(read_return(folder / "return", returns, os.geteuid(), secrets))
 
 
+@pytest.mark.long
 def test_each_format_gives_its_value(tmp_path: Path) -> None:
     assert read(tmp_path, b'\xef\xbb\xbf {"a": [1.5, null]}\n', "json") == {"a": [1.5, None]}
     assert read(tmp_path, b" 007\n1\r\n", "text") == " 007\n1"
@@ -27,6 +28,7 @@ def test_each_format_gives_its_value(tmp_path: Path) -> None:
     assert read(tmp_path, b"x\nab1\ncd2\nef3\n", "lines", "ab1\ncd2\nef3") == ["x", "***"]
 
 
+@pytest.mark.long
 def test_an_invalid_value_is_explained(tmp_path: Path) -> None:
     for data, why in {
         b"\n": "it is empty",
@@ -43,6 +45,7 @@ def test_an_invalid_value_is_explained(tmp_path: Path) -> None:
             read(tmp_path, data, "json")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("make", [os.mkfifo, Path.mkdir, lambda path: path.symlink_to(__file__), lambda _: None])
 def test_only_a_regular_file_is_read(tmp_path: Path, make: Callable[[Path], None]) -> None:
     make(tmp_path / "return")
@@ -56,17 +59,20 @@ def test_a_file_of_another_user_is_not_read(tmp_path: Path) -> None:
         read_return(tmp_path / "return", "text", os.geteuid() + 1)
 
 
+@pytest.mark.long
 def test_a_function_returns_only_json_and_as_much_as_a_command() -> None:
     with pytest.raises(InvalidTask, match="returns: a function always returns JSON"):
         Submission.of(type="CALL", content="a:b", returns="lines")
     assert WITH_RETURNS == LARGEST_RETURN
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("data", [b"a\n  \nb c\n", b"a\rb c\r", b"a\r\r\nb c\r\r\n", b"a\r\n\t\r\nb c\r"])
 def test_lines_have_any_line_end_and_blank_ones_are_no_items(tmp_path: Path, data: bytes) -> None:
     assert read(tmp_path, data, "lines") == ["a", "b c"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("data", [b"./a\0./b\0", "a\nb\n".encode("utf-16-le")], ids=["print0", "UTF-16"])
 def test_lines_with_nul_are_refused(tmp_path: Path, data: bytes) -> None:
     with pytest.raises(ValueError, match="has NUL"):

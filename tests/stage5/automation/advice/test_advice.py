@@ -11,6 +11,8 @@ from common.text.phrases import find_phrase
 from tests.stage5.automation.advice.following import messages_for, read
 from tests.stage5.automation.advice.messages import CASES, ELSEWHERE, Case
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[4]
 CHANGE = re.compile("«(.*?)→(.*?)»", re.DOTALL)
 ADVICE = re.compile(r"\b(?:write|add|use|set|like|give (?:it|th\w+ \w+)|end with) `(?!dts )", re.IGNORECASE)

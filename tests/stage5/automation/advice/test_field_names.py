@@ -17,6 +17,8 @@ from dts_client.options import Options, check_options
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.advice.following import has
 
+pytestmark = pytest.mark.long
+
 STEP = "workflow.tasks.b"
 TIME = "2030-01-01T00:00:00Z"
 # Where in a job it is written, what is written, and what the job has after following the advice.

@@ -17,6 +17,8 @@ from stage5_ops.automation.apply.operations import REFERENCE
 from stage5_ops.automation.jobs.references.checks import BrokenReference
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def client(site: Site) -> Iterator[Client]:
@@ -50,7 +52,6 @@ def commands(client: Client, prefix: str) -> dict[str, str]:
     return {one["jobId"]: one["task"]["content"] for one in found if one and one.get("task")}
 
 
-@pytest.mark.long
 def test_changes_keep_references_and_a_pause_and_are_made_once(client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("scheduleId: a-nightly\nevery: 1d\njob: a-flow\n")
     (tmp_path / "b.yaml").write_text("jobId: a-flow\nworkflow: {tasks: {one: {job: a-step}}}\n" + job("a-step"))
@@ -79,7 +80,6 @@ def test_changes_keep_references_and_a_pause_and_are_made_once(client: Client, t
     }
 
 
-@pytest.mark.long
 def test_a_job_and_its_schedule_change_their_parameters_together(site: Site) -> None:
     for name in ("old", "new"):
         text = job("p", more=f"params: {{{name}: {{type: integer}}}}\n")
@@ -87,7 +87,6 @@ def test_a_job_and_its_schedule_change_their_parameters_together(site: Site) -> 
         assert done(answer.json())[1].endswith("schedule p-daily")
 
 
-@pytest.mark.long
 def test_a_schedule_becomes_the_schedule_of_a_job_with_its_name(site: Site) -> None:
     post(site, "q", "scheduleId: q\nevery: 1d\ntask: {content: a}")
     text = job("q", more="schedule: {every: 1d}\n")
@@ -96,7 +95,6 @@ def test_a_schedule_becomes_the_schedule_of_a_job_with_its_name(site: Site) -> N
     assert post(site, "q", f"{text}---\nscheduleId: q\nevery: 1d\njob: q", dryRun=True).status == 422
 
 
-@pytest.mark.long
 def test_all_checks_of_the_server_come_before_the_first_change(site: Site, client: Client, tmp_path: Path) -> None:
     client.put_job("b-hand", task={"content": "true"})
     (tmp_path / "a.yaml").write_text(job("b-good") + job("b-hand"))
@@ -119,7 +117,6 @@ def test_all_checks_of_the_server_come_before_the_first_change(site: Site, clien
         assert "only an admin" in errors(operator, tmp_path / "b.yaml")[0]
 
 
-@pytest.mark.long
 def test_a_change_that_would_break_a_schedule_is_reported_with_the_way_out(site: Site, client: Client) -> None:
     schedule = "---\nscheduleId: r-daily\nevery: 1d\njob: r\n"
     post(site, "r", job("r") + schedule)
@@ -139,14 +136,12 @@ def test_a_broken_reference_from_a_task_manager_of_0_5_0_names_its_objects() -> 
     assert REFERENCE.read(message) == BrokenReference(message, "schedule", "daily", ["r"])
 
 
-@pytest.mark.long
 def test_a_file_that_is_unreadable_causes_no_errors_in_others(client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text("scheduleId: u-daily\nevery: 1d\njob: u\n")
     (tmp_path / "b.yaml").write_text("jobId: u\ntask: [\n")
     assert [error[:7] for error in errors(client, tmp_path, prune=True)] == ["b.yaml:"]
 
 
-@pytest.mark.long
 def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Client, tmp_path: Path) -> None:
     for name in ("one/c-a", "one/c-b", "two/c-c"):
         (tmp_path / name).parent.mkdir(exist_ok=True)
@@ -163,7 +158,6 @@ def test_prune_stays_inside_its_source_and_refuses_an_empty_folder(client: Clien
     assert [(one["source"], one["revision"]) for one in client.jobs("c-a") if one["jobId"] == "c-a"] == [("c", 1)]
 
 
-@pytest.mark.long
 def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site, client: Client) -> None:
     plan = post(site, "d", job("d-a"), prune=True, dryRun=True).json()["planId"]
     post(site, "d", job("d-b"), prune=True)
@@ -172,7 +166,6 @@ def test_a_plan_is_refused_once_another_apply_has_changed_its_objects(site: Site
     assert list(commands(client, "d-")) == ["d-b"]
 
 
-@pytest.mark.long
 def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
     text = job("watched", more="lateAfter: 1h\n")
     with site.store() as store:
@@ -182,13 +175,11 @@ def test_a_dry_run_keeps_no_older_process_out(site: Site) -> None:
         assert "lateAfter" in store.used_features()
 
 
-@pytest.mark.long
 def test_editors_get_the_schema_without_a_token(site: Site) -> None:
     with urllib3.PoolManager(ca_certs=site.ca) as pool:
         assert "Job" in pool.request("GET", f"{site.url}/api/v1/apply/schema").json()["definitions"]
 
 
-@pytest.mark.long
 def test_two_at_once_never_leave_a_mixture(site: Site, client: Client) -> None:
     def apply(name: str) -> int:
         return post(site, "e", "".join(job(f"e-{n}", name) for n in [*range(40), name]), prune=True).status
@@ -202,7 +193,6 @@ def test_two_at_once_never_leave_a_mixture(site: Site, client: Client) -> None:
     assert (len(found), len(set(found.values()))) == (41, 1)
 
 
-@pytest.mark.long
 def test_an_apply_that_is_killed_is_completed_by_the_next(own_site: Site, tmp_path: Path) -> None:
     text = job("f-a") + "---\nscheduleId: f-daily\nevery: 1d\njob: f-a\n"
     (own_site.server.home / "failpoint").write_text(f"apply-step-done:kill:{tmp_path / 'pid'}")
@@ -217,7 +207,6 @@ def test_an_apply_that_is_killed_is_completed_by_the_next(own_site: Site, tmp_pa
     assert done(post(own_site, "f", text).json()) == ["create schedule f-daily"]
 
 
-@pytest.mark.long
 def test_the_command_prints_a_diff_and_tells_ci_about_drift(site: Site, client: Client, tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(job("g", "echo 1"), encoding="utf-16")
     assert site.dts("apply", tmp_path).returncode == 0
@@ -235,7 +224,6 @@ def test_the_command_prints_a_diff_and_tells_ci_about_drift(site: Site, client: 
         assert (wrong.returncode, wrong.stderr.partition(" ")[0]) == (2, f"{tmp_path}/b.yaml:2:")
 
 
-@pytest.mark.long
 def test_the_older_commands_leave_managed_schedules_alone(site: Site, tmp_path: Path) -> None:
     post(site, "i", "scheduleId: i\nevery: 1d\ntask: {content: a}")
     (tmp_path / "a.yaml").write_text("scheduleId: i\nevery: 2d\ntask: {content: a}")
@@ -246,7 +234,6 @@ def test_the_older_commands_leave_managed_schedules_alone(site: Site, tmp_path: 
         assert "`dts apply`" in refused.stderr
 
 
-@pytest.mark.long
 def test_pausing_and_pruning_name_the_runs_that_have_retries_left(site: Site, client: Client) -> None:
     schedule = "---\nscheduleId: left-s\ncron: '@yearly'\ntask: {content: 'false', retries: 99}\n"
     text = job("left-j", "false", "  retries: 99\n") + schedule
@@ -260,7 +247,6 @@ def test_pausing_and_pruning_name_the_runs_that_have_retries_left(site: Site, cl
     assert {warning.split("`")[1] for warning in pruned} == {f"dts cancel {run_id}", "dts cancel left-j#1"}
 
 
-@pytest.mark.long
 def test_a_second_rate_of_a_key_is_named_once_within_a_project(site: Site) -> None:
     steps = "{a: {content: date, rates: {api: 1/s}}, b: {content: date, rates: {api: 2/m}}}"
     text = f"projectId: paced\n---\njobId: both\nworkflow: {{tasks: {steps}}}\n"

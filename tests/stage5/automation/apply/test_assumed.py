@@ -20,6 +20,8 @@ from dts_tools.cli.root import root
 from tests.stage5.automation.apply.test_every_way import Ways, ways
 from tests.stage5.automation.apply.test_mistakes import warnings as file_warnings
 
+pytestmark = pytest.mark.long
+
 __all__ = ["ways"]
 TASK = {"content": "true"}
 NIGHTLY = {"cron": "0 3 * * *", "from": "2090-01-01T00:00:00Z"}

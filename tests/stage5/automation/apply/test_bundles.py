@@ -17,6 +17,8 @@ from stage5_ops.automation.apply.commands import apply
 from stage5_ops.automation.apply.schema import file_schema
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 JOB = "jobId: a\ntask: {content: x}\n"
 
 
@@ -102,7 +104,6 @@ def test_a_bundle_that_shows_the_url_of_a_receiver_gets_a_warning(files: str, tm
     assert ("viewers can read" in str(offline(tmp_path)["warnings"])) == (files == ".")
 
 
-@pytest.mark.long
 def test_the_id_of_an_unknown_bundle_is_a_warning_in_a_dry_run_and_then_refused(site: Site, tmp_path: Path) -> None:
     write(tmp_path, {"a.yaml": f"jobId: unsent\ntask: {{content: x}}\nfiles: sha256:{'1' * 64}"})
     with site.client() as client:
@@ -111,7 +112,6 @@ def test_the_id_of_an_unknown_bundle_is_a_warning_in_a_dry_run_and_then_refused(
             client.apply(tmp_path)
 
 
-@pytest.mark.long
 def test_a_changed_file_makes_one_revision_and_a_dry_run_stores_nothing(site: Site, tmp_path: Path) -> None:
     text = "jobId: brings\nfiles: [.]\ntask: {content: sh run}\n"
     write(tmp_path, {"a.yaml": text, "b.yaml": JOB.replace(" a", " beside"), "run": "echo 1", "old.json": "[1]"})
@@ -132,14 +132,12 @@ def test_a_changed_file_makes_one_revision_and_a_dry_run_stores_nothing(site: Si
         assert client.apply(tmp_path)["changes"] == []
 
 
-@pytest.mark.long
 def test_a_client_that_sends_no_files_is_refused_with_advice(site: Site) -> None:
     body = {"source": "old", "files": [{"name": "a", "text": JOB + "files: [run]"}]}
     (error,) = site.request("POST", "/api/v1/apply", body).json()["errors"]
     assert (error["line"], "version 0.6.0" in error["message"]) == (3, True)
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_console_leads_from_a_revision_to_the_changed_lines(site: Site, chrome: Any, tmp_path: Path) -> None:
     name, text = "报 表&#.html", "jobId: shown\nfiles: [code]\ntask: {content: 'true'}"

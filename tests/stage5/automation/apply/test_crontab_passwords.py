@@ -14,6 +14,8 @@ from dts_tools.crontab.parsing import parse_crontab
 from dts_tools.crontab.passwords import Passwords
 from tests.stage5.agents.joined.servers import Site
 
+pytestmark = pytest.mark.long
+
 
 def test_names_and_urls_show_what_is_a_password() -> None:
     for name in ("PGPASSWORD", "MYSQL_PWD", "AWS_SECRET_ACCESS_KEY", "api_token", "DB_PASS", "SSHPASS", "API_KEY"):
@@ -72,7 +74,6 @@ def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
     assert "hunter2" not in shown.stderr
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_path: Path) -> None:
     crontab = tmp_path / "my crontab"

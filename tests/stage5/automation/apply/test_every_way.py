@@ -34,6 +34,8 @@ from stage5_ops.automation.jobs.doctor import checks
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).parents[4]
 UNREAD: dict[str, Any] = {"content": "./clean.sh", "args": ["--dry-run"]}
 
@@ -136,7 +138,6 @@ def ways(redis: Redis, tmp_path: Path) -> Iterator[Ways]:
         yield opened
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("part", "value", "message"),
     [

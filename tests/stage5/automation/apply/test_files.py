@@ -17,6 +17,8 @@ from stage5_ops.automation.apply.reader import read_files
 from stage5_ops.automation.apply.schema import file_schema
 from stage5_ops.automation.apply.sources import Source
 
+pytestmark = pytest.mark.long
+
 JOB = "jobId: a\ntask: {content: 'true'}\n"
 EXAMPLES = Path(__file__).parents[4] / "examples"
 
@@ -164,7 +166,6 @@ class EditorsLoader(yaml.SafeLoader):
 EditorsLoader.add_constructor("tag:yaml.org,2002:timestamp", yaml.SafeLoader.construct_yaml_str)
 
 
-@pytest.mark.long
 def test_the_schema_accepts_the_examples() -> None:
     texts = [path.read_text() for path in EXAMPLES.rglob("*.yaml")]
     assert len(texts) >= 5

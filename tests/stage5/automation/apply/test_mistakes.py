@@ -9,6 +9,8 @@ from stage5_ops.automation.apply.models import AppliedFile
 from stage5_ops.automation.apply.reader import read_files
 from tests.stage5.automation.apply.test_files import EXAMPLES
 
+pytestmark = pytest.mark.long
+
 HEAD = "jobId: a\nparams: {db: {}, user: {}}\n"
 
 

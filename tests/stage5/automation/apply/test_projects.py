@@ -11,6 +11,8 @@ from dts_client.errors import InvalidTask
 from dts_tools.cli.uploads import Uploads
 from tests.stage5.automation.apply.test_bundles import offline, write
 
+pytestmark = pytest.mark.long
+
 PROJECT = '[project]\nname = "shop"\nversion = "1"\ndependencies = ["six"]\n'
 PRIVATE = PROJECT + '[[tool.poetry.source]]\nname = "own"\nurl = "https://ann:hunter2@pypi.internal/simple"\n'
 LOCKED = '[[package]]\nname = "six"\nversion = "1.15.0"\n'

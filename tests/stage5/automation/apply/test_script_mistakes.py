@@ -4,6 +4,8 @@ import pytest
 
 from tests.stage5.automation.apply.test_mistakes import warnings
 
+pytestmark = pytest.mark.long
+
 JOB = "jobId: a\nparams: {hosts: {type: list}, hosts_text: {}}\ntask:\n  content: |\n    "
 
 

@@ -3,6 +3,8 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
+
 from common.domain.status import Answer
 from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse
@@ -45,6 +47,7 @@ def test_a_calendar_is_written_read_sent_back_and_deleted(api: ApiClient) -> Non
     assert [api(method, PATH).status for method in ("DELETE", "DELETE", "GET")] == [200, 404, 404]
 
 
+@pytest.mark.long
 def test_mistakes_are_refused_with_422(api: ApiClient) -> None:
     for body in ({"holidays": ["soon"]}, {"calendarId": "other"}, {"holidays": 5}, []):
         assert api("PUT", PATH, body).code == "INVALID_CALENDAR"
@@ -53,6 +56,7 @@ def test_mistakes_are_refused_with_422(api: ApiClient) -> None:
         assert (refused.status, "there is no calendar 'cn'" in refused.json["detail"]) == (422, True)
 
 
+@pytest.mark.long
 def test_a_preview_has_the_skipped_days(api: ApiClient) -> None:
     api("PUT", PATH, DAYS)
     found = api("POST", "/api/v1/schedules:preview", DAILY | {"after": "2150-01-01T00:00Z", "count": 3}).json
@@ -63,6 +67,7 @@ def test_a_preview_has_the_skipped_days(api: ApiClient) -> None:
     ]
 
 
+@pytest.mark.long
 def test_apply_creates_a_calendar_first_changes_it_by_day_and_prunes_it_last(api: ApiClient) -> None:
     created = apply(api, USERS, CALENDAR)
     assert done(created) == ["create cn", "create pay", "create sales"]
@@ -79,6 +84,7 @@ def test_apply_creates_a_calendar_first_changes_it_by_day_and_prunes_it_last(api
     ]
 
 
+@pytest.mark.long
 def test_apply_changes_nothing_if_a_schedule_would_lose_its_calendar(api: ApiClient) -> None:
     missing = apply(api, USERS).json["errors"]
     assert [(one["line"], one["message"].partition(";")[0]) for one in missing] == [
@@ -94,6 +100,7 @@ def test_apply_changes_nothing_if_a_schedule_would_lose_its_calendar(api: ApiCli
     assert api("GET", "/api/v1/calendars/plain").status == 404
 
 
+@pytest.mark.long
 def test_apply_warns_if_a_changed_calendar_repeats_a_run(api: ApiClient) -> None:
     past, calendar = datetime.now(UTC).date() - timedelta(days=2), "calendarId: cn\nweekend: []\n"
     times = f"cron: 0 9 {past.day} * *, calendar: cn, onDayOff: next"
@@ -103,6 +110,7 @@ def test_apply_warns_if_a_changed_calendar_repeats_a_run(api: ApiClient) -> None
     assert warning.startswith(f"job pay: the run of {past} was due on {past}, and now runs again")
 
 
+@pytest.mark.long
 def test_apply_warns_of_an_expired_calendar(api: ApiClient) -> None:
     (warning,) = apply(api, "calendarId: cn\nvalidUntil: 2020-01-01").json["warnings"]
     assert "'cn' expired after 2020-01-01" in warning

@@ -12,6 +12,8 @@ from stage5_ops.automation.calendars.editing import marked
 from stage5_ops.automation.calendars.sources.countries import Country, import_country
 from stage5_ops.automation.calendars.sources.imported import renewed
 
+pytestmark = pytest.mark.long
+
 CHINA = Country("cn")
 
 

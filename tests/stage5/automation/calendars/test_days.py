@@ -14,6 +14,8 @@ from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays
 from tests.stage5.automation.calendars.conftest import CHINA
 
+pytestmark = pytest.mark.long
+
 
 def preview(after: str = "2027-09-24", count: int = 5, days: Any = None, **fields: Any) -> dict[str, Any]:
     calendar = WorkingDays("cn", "1", Calendar.of(CHINA if days is None else days))

@@ -9,6 +9,8 @@ from stage5_ops.automation.calendars.metrics import CalendarMetrics
 from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.stage5.automation.calendars.conftest import System
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("until", "days", "verdicts"),

@@ -13,6 +13,8 @@ from stage5_ops.automation.calendars.sources.ics import Selection, import_ics
 from stage5_ops.automation.calendars.sources.ics_events import read_ics
 from stage5_ops.automation.calendars.sources.imported import Imported, renewed
 
+pytestmark = pytest.mark.long
+
 
 def ics(*events: str) -> str:
     """Return a file with these events. Spaces separate their lines, and ~ is a space."""

@@ -15,6 +15,8 @@ from stage5_ops.automation.calendars.working_days import WorkingDays
 from tests.stage5.automation.calendars.conftest import System
 from tests.stage5.automation.calendars.test_days import preview
 
+pytestmark = pytest.mark.long
+
 FIFTH = {"cron": "0 9 5 * *", "onDayOff": "next"}
 
 

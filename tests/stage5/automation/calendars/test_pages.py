@@ -30,6 +30,7 @@ def stored(backend: ConsoleBackend, name: str = "cn") -> dict[str, Any]:
     return StoreCalendars.on(backend.service).calendar(name) or {}
 
 
+@pytest.mark.long
 def test_a_year_shows_each_kind_of_day_and_the_months_that_are_not_confirmed(browser: Browser) -> None:
     page = browser.get("/calendars/cn?year=2150").text
     assert re.findall(r'class="day is-(\w+)"', page)[:4] == ["holiday", "usual", "workday", "weekend"]
@@ -71,6 +72,7 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
     assert "these schedules use it: s" in browser.post("/calendars/cn/delete").text
 
 
+@pytest.mark.long
 def test_the_form_of_a_schedule_previews_stores_and_keeps_the_rule_for_days_off(browser: Browser) -> None:
     path = "/schedules/preview?cron=0+9+1+*+*&calendar=cn&onDayOff=next&from=2150-01-01T00:00Z"
     assert "周末；改到 2150-02-02 运行" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
@@ -79,6 +81,7 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_rule_for_days_off(
     assert '<option value="next" selected>' in browser.get("/schedules/s/edit").text
 
 
+@pytest.mark.long
 def test_a_change_that_repeats_a_run_is_saved_with_a_note(browser: Browser) -> None:
     past = datetime.now(UTC).date() - timedelta(days=5)
     browser.post(
@@ -88,6 +91,7 @@ def test_a_change_that_repeats_a_run_is_saved_with_a_note(browser: Browser) -> N
     assert "repeats a run" in browser.followed(saved).text
 
 
+@pytest.mark.long
 def test_an_expired_calendar_has_a_banner_with_its_runbook(browser: Browser, backend: ConsoleBackend) -> None:
     StoreCalendars.on(backend.service).put_calendar("cn", {"validUntil": "2020-01-01"}, "ann")
     browser.post("/schedules/new", scheduleId="s", content="x", **FORM)
@@ -97,6 +101,7 @@ def test_an_expired_calendar_has_a_banner_with_its_runbook(browser: Browser, bac
     assert browser.get("/runbooks/calendarexpires").status == 200
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("workday", "language", "words"),
     [

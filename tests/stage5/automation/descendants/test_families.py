@@ -33,6 +33,7 @@ def families(redis: Redis) -> Iterator[Families]:
     assert found.violations() == []
 
 
+@pytest.mark.long
 def test_descendants_are_known_at_every_depth_and_nothing_else_is_one(families: Families) -> None:
     families.chain("root", "a", "b")
     families.add("root", *(f"sibling-{number}" for number in range(2, 12)))
@@ -47,6 +48,7 @@ def test_descendants_are_known_at_every_depth_and_nothing_else_is_one(families: 
     assert descends(families.store, "w.each.1", ["c"]) == [False]
 
 
+@pytest.mark.long
 def test_only_the_running_attempt_submits_and_the_next_one_finds_its_children(families: Families) -> None:
     families.chain("root")
     families.add("root", "a", request_id="mail")
@@ -63,6 +65,7 @@ def test_only_the_running_attempt_submits_and_the_next_one_finds_its_children(fa
     assert not families.redis.exists("task:late", "workflow:w")
 
 
+@pytest.mark.long
 def test_other_work_is_neither_repeated_nor_needed_by_a_task(families: Families) -> None:
     families.add("", "other", request_id="r")
     families.add_flow("", "w", {"a": {}})
@@ -74,6 +77,7 @@ def test_other_work_is_neither_repeated_nor_needed_by_a_task(families: Families)
     assert families.add("root", "b", needs=["a"]) == ["OK"]
 
 
+@pytest.mark.long
 def test_a_run_shares_one_budget_with_all_descendants_and_their_items(families: Families) -> None:
     set_limits(families.store, run_budget=7)
     families.submit({"a": SUBMITS, "tidy": SUBMITS | {"needs": ["a"], "when": "always"}})
@@ -104,6 +108,7 @@ def test_a_task_that_submits_itself_ends(families: Families) -> None:
     assert families.states("t1000") == ["STOPPING"]
 
 
+@pytest.mark.long
 def test_a_large_family_leaves_room_and_turns_to_others(families: Families) -> None:
     set_limits(families.store, pending=300)
     families.chain("root")
@@ -115,6 +120,7 @@ def test_a_large_family_leaves_room_and_turns_to_others(families: Families) -> N
     assert families.redis.zrank(families.keys.pending, "z") == 99
 
 
+@pytest.mark.long
 def test_a_family_leaves_room_under_the_quota_of_its_project(families: Families) -> None:
     add_projects(families.store, "default", maxWaiting=4)
     families.chain("root")
@@ -123,6 +129,7 @@ def test_a_family_leaves_room_under_the_quota_of_its_project(families: Families)
     assert families.add("", "other") == ["OK"]
 
 
+@pytest.mark.long
 def test_a_cancel_reaches_every_depth_through_ended_tasks_but_no_sibling(families: Families) -> None:
     families.chain("root", "a", "b", "c")
     families.add("root", "sibling")
@@ -143,6 +150,7 @@ def test_a_cancel_reaches_every_depth_through_ended_tasks_but_no_sibling(familie
     assert families.states("later", "sibling") == ["CANCELLED"] * 2
 
 
+@pytest.mark.long
 def test_the_cancel_of_a_run_reaches_what_its_ended_items_and_child_runs_have_submitted(families: Families) -> None:
     families.put_flow("inner", {"a": SUBMITS})
     families.submit({"each": EACH, "go": {"job": "inner"}})
@@ -174,6 +182,7 @@ def test_a_large_family_is_cancelled_in_batches_and_can_not_grow_or_start_meanwh
     assert not families.redis.keys("descendants:*")
 
 
+@pytest.mark.long
 def test_ancestors_are_kept_until_their_descendants_have_ended(families: Families) -> None:
     set_limits(families.store, retention=0)
     families.submit({"a": SUBMITS, "b": {}})
@@ -225,6 +234,7 @@ def test_a_family_goes_to_the_archive_and_comes_back(
     assert families.add("last", "more") == ["family.budget"]
 
 
+@pytest.mark.long
 def test_tasks_that_fail_during_the_cancel_of_their_family_are_cancelled(families: Families) -> None:
     families.chain("other", "its-child")
     families.chain("root", "t1")
@@ -243,6 +253,7 @@ def warned(families: Families, *task_ids: str) -> list[str]:
     return [warning.message.partition(". ")[0] for task_id in task_ids for warning in families.task(task_id).warnings]
 
 
+@pytest.mark.long
 def test_all_ancestors_warn_of_a_failed_subtask_until_it_succeeds(families: Families) -> None:
     families.put_flow("inner", {"parent": SUBMITS})
     families.submit({"step": {"job": "inner"}})
@@ -266,6 +277,7 @@ def test_all_ancestors_warn_of_a_failed_subtask_until_it_succeeds(families: Fami
     assert warned(families, "w.step", parent, "child") == []
 
 
+@pytest.mark.long
 def test_the_warning_outlasts_a_retry_of_the_parent_and_ends_in_the_archive(
     redis: Redis, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:

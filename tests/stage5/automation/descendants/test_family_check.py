@@ -1,11 +1,14 @@
 """The history checker finds a family whose guards have failed."""
 
+import pytest
 from redis import Redis
 
 from dts_tools.lab.until import until
 from tests.stage5.automation.descendants.families import Families
 from tests.stage5.automation.jobs.flows.stepped import BOB
 from tests.support.store_clock import next_millisecond
+
+pytestmark = pytest.mark.long
 
 
 def test_a_child_of_a_cancelled_attempt_is_found(redis: Redis) -> None:

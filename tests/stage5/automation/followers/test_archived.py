@@ -16,6 +16,8 @@ from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
+pytestmark = pytest.mark.long
+
 
 def test_stubs_and_rows_have_the_same_links(
     redis: Redis, local_archive: Archive, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -13,6 +13,8 @@ from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 DAY = {"day": {"type": "date", "default": "yesterday"}}
 LOAD: dict[str, Any] = {"task": PLAIN, "params": DAY, "schedule": {"cron": "40 1 * * *", "timezone": "Asia/Shanghai"}}

@@ -10,6 +10,8 @@ from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import TAG, Nesting
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 
 

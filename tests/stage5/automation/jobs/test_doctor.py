@@ -14,6 +14,8 @@ from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.system.problems.doctor import checks as problem_checks
 from tests.stage5.automation.approvals.conftest import ANN, Store
 
+pytestmark = pytest.mark.long
+
 STEPS = {"tasks": {"build": {"content": "make"}, "ship": {"job": "deploy", "needs": ["build"]}}}
 
 

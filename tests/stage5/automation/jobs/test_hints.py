@@ -11,6 +11,8 @@ from stage5_ops.automation.jobs.model import Job
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.automation.jobs.conftest import put
 
+pytestmark = pytest.mark.long
+
 TASK: dict[str, Any] = {"content": "true"}
 NOTIFY = {"notify": {"url": "https://example.com/hook", "on": "failed"}}
 

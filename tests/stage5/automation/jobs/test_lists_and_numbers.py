@@ -14,6 +14,8 @@ from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.webhooks.delivery import Delivery
 from stage5_ops.automation.webhooks.payload import Payload
 
+pytestmark = pytest.mark.long
+
 SHARE, TEXTS = {"type": "number", "min": 0, "max": 0.5}, {"type": "list"}
 PORTS, REGIONS = TEXTS | {"of": "integer", "min": 1}, TEXTS | {"choices": ["eu", "us"]}
 

@@ -8,6 +8,8 @@ from stage5_ops.history.runs.reader import RunReader
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage5.automation.jobs.conftest import put, start
 
+pytestmark = pytest.mark.long
+
 TASK = {"task": {"content": "true"}}
 WORKFLOW = {"workflow": {"tasks": {"a": {"content": "true"}}}}
 RUNS = "/api/v1/jobs/job/runs"

@@ -18,6 +18,8 @@ from stage5_ops.automation.jobs.patterns import MAX_STEPS, size_of
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.values import params_schema, problems_of
 
+pytestmark = pytest.mark.long
+
 TASK = {"content": "true"}
 TEXT, NUMBER, DATE = {"type": "text"}, {"type": "integer", "min": 1, "max": 10}, {"type": "date"}
 FLAG, CHOICE = {"type": "boolean"}, {"type": "choice", "choices": ["eu", "us"]}

@@ -19,6 +19,8 @@ from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage4.api.conftest import ApiBackend
 from tests.stage5.projects import add_projects, member
 
+pytestmark = pytest.mark.long
+
 TASK, DAILY = {"task": {"content": "true"}}, {"cron": "0 3 * * *"}
 NAMES = ["billing", "billing-a", "billing-b", "billing2-a", "shop-a"]
 

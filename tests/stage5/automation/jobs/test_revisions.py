@@ -18,6 +18,7 @@ CHANGED = REPORT | {"description": "Sales"}
 SECRET: dict[str, Any] = {"task": {"content": "dump", "secretFiles": {"KEY": "db"}}}
 
 
+@pytest.mark.long
 def test_only_a_change_makes_a_new_revision(api: ApiClient) -> None:
     created = api("PUT", PATH, REPORT)
     assert (created.status, created.json["revision"], created.headers["Location"]) == (201, 1, PATH)
@@ -32,6 +33,7 @@ def test_only_a_change_makes_a_new_revision(api: ApiClient) -> None:
     api_models.JobShown.model_validate_json(created.body)
 
 
+@pytest.mark.long
 def test_an_answer_can_be_sent_back_and_keeps_its_hidden_headers(api: ApiClient) -> None:
     notify = {"url": "https://example.org/hook", "headers": {"Authorization": "hunter2"}}
     job = {"task": {"content": "true", "notify": notify}, "schedule": {"every": "1d", "notify": notify}}
@@ -41,6 +43,7 @@ def test_an_answer_can_be_sent_back_and_keeps_its_hidden_headers(api: ApiClient)
     assert api("PUT", PATH, shown.json).json["revision"] == 1
 
 
+@pytest.mark.long
 def test_old_revisions_are_dropped(api: ApiClient, backend: ApiBackend) -> None:
     for number in range(KEPT_REVISIONS + 2):
         StoreJobs.on(backend.service).put_job("report", Job.of({"task": {"content": f"echo {number}"}}), "ann")
@@ -49,6 +52,7 @@ def test_old_revisions_are_dropped(api: ApiClient, backend: ApiBackend) -> None:
     assert backend.redis.hlen("job:report:revisions") == 2 * KEPT_REVISIONS
 
 
+@pytest.mark.long
 def test_a_job_that_is_created_again_continues_its_numbers(api: ApiClient) -> None:
     put(api, "report", REPORT)
     assert api("DELETE", PATH).json == {"jobId": "report"}
@@ -85,6 +89,7 @@ def test_only_an_admin_changes_a_job_with_secrets(backend: ApiBackend, secret: d
     assert jobs.delete_job("dump", "root", admin=True) is Answer.OK
 
 
+@pytest.mark.long
 def test_the_source_is_kept_beside_the_revisions(api: ApiClient, backend: ApiBackend) -> None:
     put(api, "report", REPORT)
     taken = StoreJobs.on(backend.service).put_job("report", Job.of(REPORT), "ann", source="ops").document
@@ -94,6 +99,7 @@ def test_the_source_is_kept_beside_the_revisions(api: ApiClient, backend: ApiBac
     assert api("PUT", PATH, CHANGED | {"source": "other"}).code == "INVALID_JOB"
 
 
+@pytest.mark.long
 def test_an_invalid_request_stores_nothing(api: ApiClient, backend: ApiBackend) -> None:
     assert api("PUT", PATH, b"{").code == "NOT_JSON"
     assert api("PUT", PATH, {"task": {}}).code == "INVALID_JOB"
@@ -102,6 +108,7 @@ def test_an_invalid_request_stores_nothing(api: ApiClient, backend: ApiBackend) 
     assert not backend.redis.keys("job*")
 
 
+@pytest.mark.long
 def test_jobs_are_refused_while_a_process_of_an_older_release_runs(api: ApiClient, backend: ApiBackend) -> None:
     backend.store.announce("task-manager old", [], [], 600)
     refused = api("PUT", PATH, REPORT)
@@ -109,6 +116,7 @@ def test_jobs_are_refused_while_a_process_of_an_older_release_runs(api: ApiClien
     assert "task-manager old" in refused.json["detail"]
 
 
+@pytest.mark.long
 def test_a_damaged_job_is_listed_and_can_be_deleted(api: ApiClient, backend: ApiBackend) -> None:
     put(api, "report", REPORT)
     backend.redis.hset("job:report", mapping={"spec": "{", "summary": "["})

@@ -7,6 +7,8 @@ from common.store.keys import Keys
 from stage5_ops.automation.jobs.api_models import JobRunBrief, JobRunShown
 from stage5_ops.base.runs import KINDS, Kind, Run, RunRef
 
+pytestmark = pytest.mark.long
+
 TIMES = ("2027-01-07T06:00:00.000Z", "2027-01-07T06:00:01.000Z", "2027-01-07T06:00:03.500Z")
 
 

@@ -20,6 +20,8 @@ from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage5.automation.jobs.conftest import DAY, RELEASE, REPORT, put, start
 
+pytestmark = pytest.mark.long
+
 RUNS = "/api/v1/jobs/job/runs"
 FAILURE = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
 PARAMS = {"params": {"day": {"type": "date", "default": "today"}}}

@@ -9,6 +9,8 @@ from stage5_ops.automation.jobs.model import Job
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage5.automation.jobs.conftest import REPORT, put
 
+pytestmark = pytest.mark.long
+
 TITLE = "每日对账\u3000DB 👩\u200d💻"
 
 

@@ -3,6 +3,8 @@
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from common.domain.task import Submission
 from common.text.timestamps import from_seconds
 from stage5_ops.automation.late_runs.model import Check
@@ -10,6 +12,8 @@ from stage5_ops.automation.late_runs.operations import StoreLateRuns
 from stage5_ops.automation.late_runs.store import Checked, LateStore
 from tests.stage5.automation.late_runs.conftest import HOUR, LateHarness
 from tests.stage5.projects import add_projects, member
+
+pytestmark = pytest.mark.long
 
 
 def listed(harness: LateHarness, *projects: str, **more: Any) -> tuple[list[str], int]:

@@ -1,9 +1,13 @@
 """The API and the console show late runs, and to a runner only those of its jobs."""
 
+import pytest
+
 from dts_tools.lab.until import until
 from stage5_ops.automation.late_runs.services import LateScan
 from tests.stage5.system.runners.conftest import world
 from tests.stage5.system.runners.world import MARK, PRIVATE, Visitor, World
+
+pytestmark = pytest.mark.long
 
 __all__ = ["world"]
 

@@ -22,6 +22,8 @@ from tests.stage5.automation.notifications.test_failing_jobs import TEAM, Site, 
 from tests.stage5.automation.notifications.test_streaks import HOOK, events
 from tests.support.patience import PATIENCE
 
+pytestmark = pytest.mark.long
+
 AfterRead = Callable[[str, Callable[[], object]], None]
 FIRST = ("task.failed", "first")
 

@@ -22,6 +22,8 @@ from tests.stage5.automation.notifications.test_failing_jobs import (
     broken,
 )
 
+pytestmark = pytest.mark.long
+
 PARAMS = {"region": {"default": "eu"}, "day": {"type": "date", "default": "today"}}
 
 

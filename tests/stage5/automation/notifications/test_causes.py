@@ -21,6 +21,8 @@ from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import Nesting
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 OPS, TEAM = "http://127.0.0.1:9/ops", "http://127.0.0.1:9/team"
 LINE = 'nginx: [emerg] unknown directive "gzipp"'
@@ -98,7 +100,6 @@ def test_a_failed_child_run_is_one_message_for_each_receiver(office: Nesting) ->
     ]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("outer", [None, TEAM, {"url": OPS, "on": ["succeeded"]}])
 def test_a_child_run_reports_what_the_outer_run_would_not(office: Nesting, outer: Any) -> None:
     _, child = nested(office, OPS, outer)
@@ -106,7 +107,6 @@ def test_a_child_run_reports_what_the_outer_run_would_not(office: Nesting, outer
     assert [body["data"]["run"] for url, body in messages(office) if url == OPS] == ["inner#1"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("decided_before", [True, False])
 def test_a_cancel_of_the_outer_run_hides_no_failure(office: Nesting, decided_before: bool) -> None:
     run, child = nested(office, OPS, OPS)
@@ -128,7 +128,6 @@ def test_output_stays_text_and_the_command_stays_usable(form: str) -> None:
         assert "evil.example" not in text
 
 
-@pytest.mark.long
 def test_the_pages_of_the_outer_run_have_the_cause(office: Nesting) -> None:
     run, child = nested(office, None, None)
     fail(office, f"{child}.install", "no <disk>")
@@ -146,7 +145,6 @@ def test_the_pages_of_the_outer_run_have_the_cause(office: Nesting) -> None:
     assert cause == FailureCause(f"{run}.deploy", "deploy", "", "")
 
 
-@pytest.mark.long
 def test_the_failed_child_runs_of_many_items_are_one_message(office: Nesting) -> None:
     inner = {"tasks": {"install": {"content": "x"}}, "notify": OPS}
     office.put("root", "jobs/inner", params={"item": {"type": "text"}}, workflow=inner)

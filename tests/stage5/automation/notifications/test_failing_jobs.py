@@ -28,6 +28,8 @@ from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 from tests.stage5.projects import add_projects, member
 
+pytestmark = pytest.mark.long
+
 OPS = "http://127.0.0.1:9/ops"
 TEAM = "http://127.0.0.1:9/team"
 FAILED = [("failed", OPS)]

@@ -21,6 +21,8 @@ from stage5_ops.automation.notifications.delivery.sender import NotificationSend
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 
+pytestmark = pytest.mark.long
+
 HOSTILE = 'a<!channel> @all <at user_id="all"></at> [x](http://e) \u202e*b*'
 
 

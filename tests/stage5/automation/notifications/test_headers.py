@@ -14,6 +14,8 @@ from common.process.settings import Settings
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 
+pytestmark = pytest.mark.long
+
 SECRET = "hunter2/+="
 HEADERS = {"Authorization": f"Bearer {SECRET}"}
 HOOK = {"url": "https://example.com/hook", "headers": HEADERS}

@@ -12,6 +12,8 @@ from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 
+pytestmark = pytest.mark.long
+
 URL, HIDDEN = "https://chat.example.com/hooks/T0ken", "https://chat.example.com/***"
 
 

@@ -23,6 +23,7 @@ def mailbox(harness: NotificationHarness) -> Iterator[SmtpServer]:
         yield mailbox
 
 
+@pytest.mark.long
 def test_a_mail_is_sent_once_accepted(harness: NotificationHarness, mailbox: SmtpServer) -> None:
     harness.set(smtp_url=f"SMTP://127.0.0.1:{mailbox.port}", smtp_from="Jörg <dts@bücher.example>")
     mailbox.answers["QUIT"] = "421 closing"
@@ -35,10 +36,12 @@ def test_a_mail_is_sent_once_accepted(harness: NotificationHarness, mailbox: Smt
     assert harness.sent()[0]["state"] == "sent"
 
 
+@pytest.mark.long
 def test_a_mail_without_a_server_says_what_is_missing(harness: NotificationHarness) -> None:
     assert harness.tests(OPS)["error"] == "there is no mail server: DTS_SMTP_URL is not set"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", ["smtp", "smtps"])
 def test_a_relay_on_this_machine_needs_no_valid_certificate(
     scheme: str, harness: NotificationHarness, mailbox: SmtpServer, tmp_path: Path
@@ -64,6 +67,7 @@ def test_with_a_ca_the_certificate_is_verified_and_tls_required(
     assert harness.tests(OPS)["state"] == "sent"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mechanisms", ["PLAIN", "LOGIN"])
 @pytest.mark.parametrize("login", ["ann%40example.com:B%C3%A4r%23", "ann@example.com:Bär%23"])
 def test_the_login_is_sent_in_utf_8_and_is_the_sender(
@@ -76,15 +80,18 @@ def test_the_login_is_sent_in_utf_8_and_is_the_sender(
     assert mailbox.mails[0]["From"] == "ann@example.com"
 
 
+@pytest.mark.long
 def test_smtps_on_a_port_without_tls_says_what_to_write(harness: NotificationHarness, mailbox: SmtpServer) -> None:
     harness.set(smtp_url=f"smtps://127.0.0.1:{mailbox.port}")
     assert harness.tests(OPS)["error"].endswith("write smtp instead of smtps in DTS_SMTP_URL")
 
 
+@pytest.mark.long
 def test_a_login_that_is_no_address_is_not_the_sender() -> None:
     assert MailServer.of("smtp://apikey:x@mail.example.com", "").sender == "dts@mail.example.com"
 
 
+@pytest.mark.long
 def test_a_wrong_password_is_tried_once_and_not_shown(harness: NotificationHarness, mailbox: SmtpServer) -> None:
     mailbox.answers["AUTH"] = "535 hunter2 is wrong"
     harness.set(smtp_url=f"smtp://ann:hunter2@127.0.0.1:{mailbox.port}")
@@ -95,6 +102,7 @@ def test_a_wrong_password_is_tried_once_and_not_shown(harness: NotificationHarne
     assert harness.sent()[0]["error"] == "the mail server refused the login in DTS_SMTP_URL: 535 *** is wrong"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["AUTH", "MAIL", "RCPT", "DATA"])
 @pytest.mark.parametrize(("code", "state"), [(451, "waiting"), (550, "failed")])
 def test_only_temporary_refusals_are_tried_again(
@@ -108,6 +116,7 @@ def test_only_temporary_refusals_are_tried_again(
     assert harness.sent()[0]["error"].endswith(f"{code} not now")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("written", "address"),
     [
@@ -122,6 +131,7 @@ def test_an_address_is_decoded(written: str, address: str, harness: Notification
     assert f"rcpt to:<{address}>" in map(str.lower, mailbox.commands)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "written", ["a%0D%0ABcc:b@example.com", "a%2Cb@example.com", "a%40b@example.com", "jörg@example.com"]
 )
@@ -133,6 +143,7 @@ def test_an_address_that_cannot_be_sent_to_fails_at_once(
     assert (harness.sent()[0]["state"], mailbox.mails) == ("failed", [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("wrong", "name"),
     [

@@ -12,6 +12,8 @@ from stage5_ops.automation.notifications.delivery.sender import default_receiver
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     "notify",

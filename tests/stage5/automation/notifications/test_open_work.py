@@ -25,6 +25,8 @@ from tests.stage5.automation.notifications.test_failing_jobs import (
     broken,
 )
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def site(harness: NotificationHarness) -> FlowSite:

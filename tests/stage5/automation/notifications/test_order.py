@@ -17,6 +17,8 @@ from tests.stage5.automation.notifications.receiver import WebhookReceiver, rece
 from tests.stage5.automation.notifications.test_rates import AT
 from tests.stage5.automation.notifications.test_receivers import types
 
+pytestmark = pytest.mark.long
+
 FAILED, RECOVERED = "task.failed", "task.recovered"
 
 

@@ -21,6 +21,8 @@ from tests.stage5.automation.notifications.test_failing_jobs import (
     broken,
 )
 
+pytestmark = pytest.mark.long
+
 PARAMS = {
     "region": {"default": "eu"},
     "dry": {"type": "boolean", "default": False},

@@ -19,6 +19,8 @@ from tests.stage5.projects import add_projects, member
 from tests.support.patience import PATIENCE
 from tests.support.task_driver import AGENT, BOOT, EPOCH
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def chat(harness: NotificationHarness) -> Iterator[WebhookReceiver]:
@@ -118,7 +120,6 @@ def test_a_receiver_that_hangs_delays_no_other_project(
     harness.notifier.close()
 
 
-@pytest.mark.long
 def test_projects_that_share_a_chat_are_not_combined(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
     add_projects(harness.store, "billing", "shop", notify={"url": f"slack+{receiver.url}"})
     for number in range(8):

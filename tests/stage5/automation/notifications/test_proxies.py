@@ -39,6 +39,7 @@ def secure(proxy: ForwardProxy, certificate: CertificateFiles) -> Iterator[Webho
         yield receiver
 
 
+@pytest.mark.long
 def test_the_tunnel_leads_to_the_address_that_was_checked(
     harness: NotificationHarness, proxy: ForwardProxy, secure: WebhookReceiver
 ) -> None:
@@ -62,6 +63,7 @@ def test_a_private_address_is_refused_before_the_proxy_is_asked(
     assert proxy.requests == []
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("secure")
 def test_the_proxy_looks_up_only_chats_and_listed_hosts(harness: NotificationHarness, proxy: ForwardProxy) -> None:
     harness.set(environ={"https_proxy": proxy.url})
@@ -72,6 +74,7 @@ def test_the_proxy_looks_up_only_chats_and_listed_hosts(harness: NotificationHar
     assert proxy.targets == ["CONNECT hooks.slack.com:443", "CONNECT hooks.example:443"]
 
 
+@pytest.mark.long
 def test_plain_http_is_forwarded_unless_a_name_must_be_pinned(
     harness: NotificationHarness, proxy: ForwardProxy, receiver: WebhookReceiver
 ) -> None:
@@ -82,6 +85,7 @@ def test_plain_http_is_forwarded_unless_a_name_must_be_pinned(
     assert proxy.targets == [f"POST {receiver.url}", f"CONNECT {LOOPBACK}:{receiver.port}"]
 
 
+@pytest.mark.long
 def test_a_host_in_no_proxy_is_reached_directly(
     harness: NotificationHarness, proxy: ForwardProxy, secure: WebhookReceiver
 ) -> None:
@@ -90,6 +94,7 @@ def test_a_host_in_no_proxy_is_reached_directly(
     assert proxy.requests == []
 
 
+@pytest.mark.long
 def test_trouble_with_the_proxy_is_named_without_its_password(
     harness: NotificationHarness, proxy: ForwardProxy, secure: WebhookReceiver
 ) -> None:
@@ -107,6 +112,7 @@ def test_trouble_with_the_proxy_is_named_without_its_password(
     assert secure.got == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("no_proxy", "host", "direct"),
     [
@@ -130,6 +136,7 @@ def test_no_proxy_names_hosts_domains_and_networks(no_proxy: str, host: str, dir
     assert (proxies.proxy_for("https", host, 443) is None) == direct
 
 
+@pytest.mark.long
 def test_an_empty_no_proxy_in_lower_case_overrides_that_in_upper_case() -> None:
     proxies = Proxies({"HTTPS_PROXY": "http://proxy.example:3128", "no_proxy": "", "NO_PROXY": "*"})
     assert proxies.proxy_for("https", "a.example", 443)

@@ -11,6 +11,8 @@ from stage5_ops.automation.notifications.streaks import webhook_body
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver
 
+pytestmark = pytest.mark.long
+
 AT = "2027-01-15T08:00:00.000Z"
 
 
@@ -73,7 +75,6 @@ def test_a_burst_is_combined_and_hides_no_problem_or_approval(
     assert not chat.store.any_work()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("form", "limit", "period"), [("dingtalk", 20, 60), ("wecom", 20, 60), ("teams", 25, 300)])
 def test_a_lasting_flood_keeps_to_the_rate(
     harness: NotificationHarness, receiver: WebhookReceiver, form: str, limit: int, period: int
@@ -90,7 +91,6 @@ def test_a_lasting_flood_keeps_to_the_rate(
     assert chat.reported() == 90
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("status", "lost"), [(500, 0), (410, 1)])
 def test_a_refused_combined_message_loses_none_of_the_others(
     harness: NotificationHarness, receiver: WebhookReceiver, status: int, lost: int
@@ -117,7 +117,6 @@ def test_a_clock_that_was_set_back_holds_up_no_chat(harness: NotificationHarness
     assert chat.reported() == 2
 
 
-@pytest.mark.long
 def test_tests_do_not_get_a_chat_blocked(harness: NotificationHarness, receiver: WebhookReceiver) -> None:
     chat = Chat(harness, receiver)
     for _ in range(21):

@@ -15,6 +15,8 @@ from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.stage5.automation.notifications.test_streaks import scheduled
 
+pytestmark = pytest.mark.long
+
 A, B = "https://a.example/hook", "https://b.example/hook"
 
 

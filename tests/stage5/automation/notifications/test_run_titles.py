@@ -8,6 +8,8 @@ from stage5_ops.automation.notifications.delivery.lines import message_lines
 from tests.stage5.automation.approvals.conftest import steps
 from tests.stage5.automation.notifications.test_warnings import OPS, Company
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("whole", [True, False], ids=["workflow", "step"])
 def test_the_request_and_the_failure_have_its_title(redis: Redis, whole: bool) -> None:

@@ -19,6 +19,8 @@ from tests.stage5.automation.notifications.receiver import WebhookReceiver, rece
 from tests.stage5.automation.notifications.servers import server_context
 from tests.support.certificates import CertificateFiles, create_certificate
 
+pytestmark = pytest.mark.long
+
 HOUR = 3600.0
 
 
@@ -234,7 +236,6 @@ def test_only_a_test_shows_the_answer(harness: NotificationHarness, receiver: We
     assert "invalid_token" not in str(harness.sent()[-1])
 
 
-@pytest.mark.long
 def test_a_backlog_is_sent_without_waiting_for_further_steps(
     harness: NotificationHarness, receiver: WebhookReceiver
 ) -> None:

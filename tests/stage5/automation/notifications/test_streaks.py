@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from common.clock import SystemClock
 from common.domain.result import Reason, failure, success
 from common.domain.term import Term
@@ -13,6 +15,8 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.notifications.conftest import NotificationHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
+
+pytestmark = pytest.mark.long
 
 HOOK: dict[str, Any] = {"url": "https://example.com/hook"}
 

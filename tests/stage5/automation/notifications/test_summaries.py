@@ -12,6 +12,8 @@ from tests.stage5.automation.notifications.receiver import WebhookReceiver
 from tests.stage5.automation.notifications.servers import SmtpServer, serving
 from tests.stage5.automation.notifications.test_rates import AT, Chat
 
+pytestmark = pytest.mark.long
+
 REFUSED: dict[str, Any] = {"error": "exit code 1", "lastLine": "connection refused"}
 JOBS = [f"job-{number:02}" for number in range(40)]
 

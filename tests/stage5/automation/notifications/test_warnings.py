@@ -35,6 +35,8 @@ from tests.stage5.agents.gateway.rig import Rig
 from tests.stage5.automation.approvals.conftest import ANN, Store, Team, steps
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
+pytestmark = pytest.mark.long
+
 OPS, TEAM = "https://example.com/ops", "https://example.com/team"
 DROPPED = success().warn(ARTIFACT_DROPPED, "<dump>.sql was not kept")
 LEFT_OUT = "deploy did not run on web2, because that agent was not connected"

@@ -14,6 +14,8 @@ from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 __all__ = ["_api", "backend", "client", "dts"]
 
 

@@ -17,6 +17,8 @@ from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Night
 from tests.stage5.console.sample_schedules import failed
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("policy", [HASH_LEAVES, STUB_LEAVES], ids=["stub", "row"])
 def test_work_outlasts_its_runs(redis: Redis, local_archive: Archive, monkeypatch: Any, policy: Any) -> None:

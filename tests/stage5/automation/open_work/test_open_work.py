@@ -11,6 +11,8 @@ from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
 from tests.stage5.projects import member
 
+pytestmark = pytest.mark.long
+
 
 def test_only_a_success_for_the_same_day_does_its_work(nights: Nights) -> None:
     nights.nightly("pay", params=DAY)

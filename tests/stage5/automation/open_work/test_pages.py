@@ -17,6 +17,8 @@ from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
 from tests.stage5.console.conftest import tokens as tokens  # noqa: PLC0414
 from tests.stage5.console.sample_schedules import failed
 
+pytestmark = pytest.mark.long
+
 WEDNESDAY = "2026-06-03"
 QUESTION = "Do this work again?"
 

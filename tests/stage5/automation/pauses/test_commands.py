@@ -14,6 +14,8 @@ from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.tools.cli.conftest import Dts
 
+pytestmark = pytest.mark.long
+
 __all__ = ["_api", "backend", "client", "dts"]
 
 

@@ -9,6 +9,8 @@ from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, Night
 from tests.stage5.automation.open_work.test_pages import backend, hidden, nights
 from tests.stage5.console.conftest import Browser, browser, make_api
 
+pytestmark = pytest.mark.long
+
 __all__ = ["backend", "browser", "make_api", "nights"]
 
 both_shapes = pytest.mark.parametrize("shape", [{}, {"workflow": {"tasks": {"a": {"content": "true"}}}}])

@@ -13,6 +13,7 @@ from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 from tests.stage5.projects import add_projects, member, runner_service
 
 
+@pytest.mark.long
 def test_a_maintenance_leaves_earlier_pauses_alone(ops: Maintenance) -> None:
     jobs = ["campaign", "git", "pay", "tuesday"]
     for job_id in jobs:
@@ -34,6 +35,7 @@ def test_a_maintenance_leaves_earlier_pauses_alone(ops: Maintenance) -> None:
     assert len(ops.store.audit_page(AuditQuery(verb="job.resume"), 10)[0]) == 1
 
 
+@pytest.mark.long
 def test_jobs_leave_a_pause_when_they_are_resumed_or_removed(ops: Maintenance) -> None:
     ops.nightly("pay")
     ops.nightly("sync")
@@ -46,6 +48,7 @@ def test_jobs_leave_a_pause_when_they_are_resumed_or_removed(ops: Maintenance) -
     assert [ops.fire("sync", MONDAY)] == ops.ready()
 
 
+@pytest.mark.long
 def test_a_planned_pause_is_called_off_only_by_its_id(ops: Maintenance) -> None:
     ops.nightly("pay")
     pause_id = ops.pause("pay", starts_at=FAR)["pauseId"]
@@ -55,6 +58,7 @@ def test_a_planned_pause_is_called_off_only_by_its_id(ops: Maintenance) -> None:
     assert [ops.fire("pay", "2099-01-02")] == ops.ready()
 
 
+@pytest.mark.long
 def test_a_wrong_request_pauses_nothing(ops: Maintenance) -> None:
     ops.nightly("pay")
     ops.service.put_schedule("extra", Schedule.of({**NIGHTLY, "job": "pay"}), OPS)
@@ -76,6 +80,7 @@ def test_a_wrong_request_pauses_nothing(ops: Maintenance) -> None:
     assert ops.listed() == []
 
 
+@pytest.mark.long
 def test_a_scheduler_that_would_ignore_a_pause_prevents_it(ops: Maintenance) -> None:
     ops.nightly("pay")
     ops.store.announce("scheduler old", ["jobs"], [], 600)
@@ -99,6 +104,7 @@ def test_a_team_sees_and_resumes_only_its_own_jobs(ops: Maintenance) -> None:
     assert ops.listed() == [["shop-sync"]]
 
 
+@pytest.mark.long
 def test_a_pause_names_the_followers_and_days_that_it_costs(ops: Maintenance) -> None:
     ops.nightly("load", schedule=None, params=DAY)
     ops.nightly("sync", workflow={"tasks": {"a": {"job": "load"}}})
@@ -113,6 +119,7 @@ def test_a_pause_names_the_followers_and_days_that_it_costs(ops: Maintenance) ->
     assert ops.pause("sync", "check", "mail")["warnings"] == []
 
 
+@pytest.mark.long
 def test_a_runner_learns_that_its_job_is_paused_but_not_why(ops: Maintenance) -> None:
     ops.nightly("pay", params=DAY)
     ops.leave_out("pay", MONDAY)
@@ -125,6 +132,7 @@ def test_a_runner_learns_that_its_job_is_paused_but_not_why(ops: Maintenance) ->
     assert "upgrade" not in str([runner.open_work(), runner.open_causes()])
 
 
+@pytest.mark.long
 def test_a_new_time_zone_does_not_change_the_day_that_was_left_out(ops: Maintenance) -> None:
     west = {"timezone": "America/Lima"}
     ops.nightly("pay", params=DAY, schedule=NIGHTLY | west, **west)
@@ -136,6 +144,7 @@ def test_a_new_time_zone_does_not_change_the_day_that_was_left_out(ops: Maintena
     assert ops.owed() == [f"pay {MONDAY}", f"sync {MONDAY}"]
 
 
+@pytest.mark.long
 def test_a_large_resume_says_that_its_list_is_not_complete(ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.automation.pausing.left_out.MOST_AT_RESUME", 1)
     ops.nightly("pay", params=DAY)

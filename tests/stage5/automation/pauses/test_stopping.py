@@ -14,6 +14,8 @@ from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY
 from tests.stage5.automation.pauses.maintenance import FAR, OPS, Maintenance
 
+pytestmark = pytest.mark.long
+
 TASK = {"task": {"content": "./work"}}
 
 

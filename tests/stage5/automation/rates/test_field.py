@@ -14,6 +14,8 @@ from common.store.codec import decode_task, encode_submission
 from stage5_ops.system.pages.fields import form_values, submission_of
 from tests.stage5.automation.rates.paced import BOOT, Paced
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("rate", [10, "10", "0/s", "-1/s", "1.5/s", "10/min", "10/w", "1/5m", "1/s\n", "", None])
 def test_a_wrong_rate_is_refused_with_an_example(rate: object) -> None:

@@ -11,6 +11,8 @@ from stage5_ops.automation.rates.scan import RateScan
 from tests.stage5.automation.rates.paced import BOOT, Paced, shortest_span
 from tests.support.store_invariants import history_in, snapshot
 
+pytestmark = pytest.mark.long
+
 HOURLY = {"bank": "1/h"}
 HOUR = 3600.1
 

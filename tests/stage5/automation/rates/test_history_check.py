@@ -14,6 +14,8 @@ from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from tests.stage5.automation.rates.paced import Paced
 from tests.tools.doctor.history.notation import AGAIN, DAWN, FAILED, RUN, SUBMIT, task, violations_of
 
+pytestmark = pytest.mark.long
+
 
 def started(at: float, rate: str, key: str = "bank") -> TaskRecords:
     return task(SUBMIT, RUN[0], f"{at} start SCHEDULED RUNNING 1", task_id=f"t{at}", rates={key: Rate.parse(rate)})

@@ -11,6 +11,8 @@ from stage5_ops.hosting.backup.selection import KeySelection
 from tests.stage5.automation.rates.paced import Paced
 from tests.support.store_invariants import snapshot
 
+pytestmark = pytest.mark.long
+
 BANK = {"bank": "10/s"}
 HOURLY = {"mail": "1/h"}
 

@@ -2,9 +2,13 @@
 
 import json
 
+import pytest
+
 from stage5_ops.console.translation import in_language
 from tests.stage5.automation.rates.paced import AGENTS, Paced
 from tests.stage5.projects import add_projects
+
+pytestmark = pytest.mark.long
 
 HOURLY = {"bank": "1/h"}
 

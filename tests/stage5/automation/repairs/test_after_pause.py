@@ -19,6 +19,8 @@ from tests.stage5.automation.jobs.random_runs.clock import DAY, HOUR
 from tests.stage5.automation.repairs.test_repairs import DATED, Morning
 from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
 
+pytestmark = pytest.mark.long
+
 READS_TIME = {"content": "./load $TASK_SCHEDULED_AT"}
 FOLLOWS = {"params": DATED, "after": {"job": "pay", "params": {"day": {"from": "day"}}}}
 both_shapes = pytest.mark.parametrize("shape", [{"task": PLAIN}, {"workflow": {"tasks": {"a": PLAIN}}}], ids=list("tw"))

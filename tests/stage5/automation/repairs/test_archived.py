@@ -13,6 +13,8 @@ from stage5_ops.history.archive.opening import Archive
 from tests.stage5.automation.approvals.conftest import Store, steps
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("shape", [{"task": {"content": "./pay"}}, {"workflow": steps(a={})}], ids=["task", "steps"])
 def test_an_archived_run_is_retried(redis: Redis, local_archive: Archive, shape: dict[str, Any]) -> None:

@@ -28,6 +28,8 @@ from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects, member
 from tests.support.store_invariants import assert_consistent
 
+pytestmark = pytest.mark.long
+
 DATED = {"day": {"type": "date", "default": "today"}}
 
 

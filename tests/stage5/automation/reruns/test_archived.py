@@ -16,6 +16,8 @@ from stage5_ops.history.artifacts.manager.store import ArtifactStore
 from tests.stage5.automation.reruns.conftest import Pipelines
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("keep", [HASH_LEAVES, STUB_LEAVES], ids=["stub", "row"])
 def test_results_come_from_the_archive_and_outlast_the_old_run(

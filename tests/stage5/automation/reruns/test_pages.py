@@ -2,7 +2,11 @@
 
 import re
 
+import pytest
+
 from tests.stage5.automation.reruns.conftest import ETL, Pipelines
+
+pytestmark = pytest.mark.long
 
 
 def test_a_failed_run_recommends_a_retry_until_its_job_changes(office: Pipelines) -> None:

@@ -9,12 +9,14 @@ from tests.stage5.access.trust.office import MENDED, SHIP
 from tests.stage5.automation.reruns.conftest import ETL, Pipelines
 
 
+@pytest.mark.long
 def test_a_failure_on_another_branch_is_not_passed_over(office: Pipelines) -> None:
     old = office.ended(ETL | {"mail": {}}, "mail")
     assert "Start from mail too" in office.why_not(old, "load")
     assert office.play(office.again(old, "load", "mail")) == ["load", "mail"]
 
 
+@pytest.mark.long
 def test_a_waived_step_has_no_value(office: Pipelines) -> None:
     old = office.ended(ETL, "extract")
     assert "give that reference a `default`" in office.why_not(old, "convert")
@@ -23,6 +25,7 @@ def test_a_waived_step_has_no_value(office: Pipelines) -> None:
     assert office.play(office.again(old, "convert")) == ["convert", "load"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("change", "why"),
     [
@@ -38,6 +41,7 @@ def test_some_steps_can_not_be_reused(office: Pipelines, change: dict[str, Any],
     assert office.again(old, "load", "convert")
 
 
+@pytest.mark.long
 def test_an_approver_sees_the_reused_output(office: Pipelines) -> None:
     old = office.ended(ETL)
     office.flow("etl", ETL | {"load": ETL["load"] | {"approval": True}})
@@ -53,6 +57,7 @@ def test_a_child_job_does_not_hide_an_approval(office: Pipelines) -> None:
     assert "go needs an approval" in office.why_not(old, "last")
 
 
+@pytest.mark.long
 def test_the_approval_of_the_job_is_asked_for_once(office: Pipelines) -> None:
     old = office.ended(ETL)
     office.flow("etl", ETL, approval=True)
@@ -83,6 +88,7 @@ def test_a_protected_job_takes_no_untrusted_result_and_only_an_admin_waives(offi
     assert "only an admin" in office.why_not(tested, "ship")
 
 
+@pytest.mark.long
 def test_unfinished_runs_unknown_steps_and_new_parameters_are_named(office: Pipelines) -> None:
     old = office.ended(ETL)
     assert "etl#2 has not ended" in office.why_not(office.start("etl"), "load")
@@ -91,6 +97,7 @@ def test_unfinished_runs_unknown_steps_and_new_parameters_are_named(office: Pipe
     assert "no longer fit" in office.why_not(old, "load")
 
 
+@pytest.mark.long
 def test_a_result_that_a_cancelled_rerun_has_not_copied_is_not_waived(office: Pipelines) -> None:
     old = office.ended(ETL)
     cancelled = office.again(old, "load")

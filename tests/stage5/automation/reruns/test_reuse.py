@@ -1,9 +1,13 @@
 """What a run from a step runs, reuses and waives."""
 
+import pytest
+
 from stage5_ops.automation.jobs.flows.run_variables import add_run_variables
 from tests.stage5.access.trust.office import HOURLY, PLAIN
 from tests.stage5.automation.jobs.flows.nesting import RETURNS
 from tests.stage5.automation.reruns.conftest import ETL, Pipelines
+
+pytestmark = pytest.mark.long
 
 
 def test_the_newest_revision_runs_from_a_step_and_the_old_run_stays(office: Pipelines) -> None:

@@ -1,5 +1,7 @@
 """Deliveries outlive their job, so a later owner of its name must not see them."""
 
+import pytest
+
 from common.text.timestamps import from_seconds
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
@@ -10,6 +12,8 @@ from tests.stage5.access.secrets.conftest import Manager
 from tests.stage5.automation.jobs.conftest import put
 from tests.stage5.automation.webhooks.conftest import BUILD, HOOK, SECRET, push
 from tests.stage5.projects import add_projects, member
+
+pytestmark = pytest.mark.long
 
 
 def test_a_project_sees_only_the_deliveries_since_it_was_added(api: ApiClient, backend: Manager) -> None:

@@ -24,6 +24,8 @@ from tests.stage5.automation.webhooks.conftest import BUILD, PUSH, SECRET, push,
 from tests.stage5.console.conftest import ConsoleApp
 from tests.tools.cli.conftest import Dts, SteppedClock
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def client(api: ApiClient) -> Iterator[Client]:

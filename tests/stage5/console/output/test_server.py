@@ -7,6 +7,8 @@ from stage5_ops.system.pages.output_pieces import piece_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.output.conftest import Printer, numbered
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("encoding", ["utf-8", "gb18030", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
 def test_a_piece_has_the_size_of_each_line_in_bytes(encoding: str) -> None:

@@ -2,11 +2,15 @@
 
 from dataclasses import replace
 
+import pytest
+
 from dts_tools.lab.until import until
 from stage5_ops.history.archive.moving.mover import Mover, Timing
 from stage5_ops.history.archive.opening import Archive
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
 from tests.stage5.history.artifacts.test_transfers import LARGE
+
+pytestmark = pytest.mark.long
 
 STUB = Timing(output=-10, retention=-10)
 GONE = replace(STUB, stubs=-10)

@@ -11,6 +11,8 @@ from stage5_ops.base.agent_api.artifact_paths import fit_together, is_path
 from stage5_ops.history.archive.opening import Archive
 from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
 
+pytestmark = pytest.mark.long
+
 NOBODY = 65534
 
 

@@ -4,6 +4,7 @@ import json
 import os
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner, Result
 
 from common.features.workflows.workflow import Workflow
@@ -22,6 +23,7 @@ def build(folder: Path) -> None:
     (folder / "tool").chmod(0o4755)
 
 
+@pytest.mark.long
 def test_a_path_is_a_pattern_unless_a_file_has_that_name(system: System) -> None:
     machine, tables = system.machine(), ["a1.csv", "a[1].csv", "eu/b.csv"]
     machine.ran("a", build)
@@ -50,6 +52,7 @@ def test_each_task_of_a_workflow_is_a_folder(system: System, tmp_path: Path) -> 
     assert tree(out) == {"a/log": b"a", "b/log": b"b"}
 
 
+@pytest.mark.long
 def test_a_program_stays_executable_but_not_setuid(system: System, tmp_path: Path) -> None:
     machine = system.machine()
     machine.ran("a", build)

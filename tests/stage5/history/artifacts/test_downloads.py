@@ -52,6 +52,7 @@ def test_files_with_odd_names_are_saved_by_the_client_and_linked_in_the_console(
         assert answer.headers["X-Content-Type-Options"] == "nosniff"
 
 
+@pytest.mark.long
 def test_earlier_attempts_keep_their_files_and_unknown_things_are_not_found(system: System) -> None:
     machine, client = system.machine(), system.serve()
     machine.ran("a", files(out=b"first"), fails=True, retries=1, retry_delay=0)
@@ -66,6 +67,7 @@ def test_earlier_attempts_keep_their_files_and_unknown_things_are_not_found(syst
         assert system.app.test_client().get(f"/api/v1/tasks/a/artifacts/{path}").status_code == status
 
 
+@pytest.mark.long
 def test_slashes_may_be_escaped_in_the_path_of_a_file_but_not_before_it(system: System) -> None:
     def nested(folder: Path) -> None:
         (folder / "eu").mkdir()
@@ -81,6 +83,7 @@ def test_slashes_may_be_escaped_in_the_path_of_a_file_but_not_before_it(system: 
         assert get(f"/api/v1/tasks/{path}").status_code == 400
 
 
+@pytest.mark.long
 def test_a_damaged_or_missing_file_is_never_saved(system: System, tmp_path: Path) -> None:
     machine, client = system.machine(), system.serve()
     machine.ran("a", files(large=LARGE))
@@ -97,6 +100,7 @@ def test_a_damaged_or_missing_file_is_never_saved(system: System, tmp_path: Path
     assert (answer.status_code, "restore it from a backup" in answer.text) == (503, True)
 
 
+@pytest.mark.long
 def test_the_page_of_a_workflow_links_the_files_of_its_tasks(system: System) -> None:
     machine, _ = system.machine(), system.serve()
     system.service.submit_workflow("w", Workflow.of({"tasks": {"a": {"content": "true"}}}), "test")
@@ -106,6 +110,7 @@ def test_the_page_of_a_workflow_links_the_files_of_its_tasks(system: System) -> 
     assert (text.count('href="/tasks/w.a/artifacts/f'), "2 more" in text) == (10, True)
 
 
+@pytest.mark.long
 def test_a_runner_reads_only_the_files_of_its_own_jobs(system: System) -> None:
     machine = system.machine()
     for task_id, job in (("own", "report"), ("foreign", "payroll")):
@@ -138,6 +143,7 @@ class Source:
         return self
 
 
+@pytest.mark.long
 def test_the_client_never_writes_outside_its_directory(tmp_path: Path) -> None:
     (out := tmp_path / "out").mkdir()
     (out / "up").symlink_to(tmp_path)
@@ -159,6 +165,7 @@ def test_the_client_replaces_a_file_only_if_asked_and_skips_equal_ones(tmp_path:
     assert tree(tmp_path) == dict.fromkeys(("added", "other", "same"), b"new")
 
 
+@pytest.mark.long
 def test_the_client_takes_a_task_in_place_of_its_id(system: System) -> None:
     machine, client = system.machine(), system.serve()
     machine.ran("a", files(out=b"1"))

@@ -9,6 +9,8 @@ from stage5_ops.agents.artifacts import spool
 from stage5_ops.agents.artifacts.collector import SMALLEST_MOVED
 from tests.stage5.history.artifacts.conftest import System, files, tree
 
+pytestmark = pytest.mark.long
+
 DUMP = os.urandom(SMALLEST_MOVED + 7)
 
 

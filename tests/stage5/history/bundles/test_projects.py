@@ -18,6 +18,8 @@ from tests.stage5.history.bundles.conftest import NEW, OLD, clean, objects
 from tests.stage5.projects import add_projects, member
 from tests.support.stored_bundles import packed
 
+pytestmark = pytest.mark.long
+
 TASK = {"task": {"content": "sh run.sh"}}
 
 

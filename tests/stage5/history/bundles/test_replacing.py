@@ -35,6 +35,7 @@ def files_of_run(server: Site, task_id: str) -> str | None:
     return task.spec.files if (task := server.run(task_id)) else None
 
 
+@pytest.mark.long
 def test_a_delayed_task_keeps_all_but_its_files_and_a_repeat_changes_nothing(server: Site) -> None:
     server.do(OPERATOR, "POST", "tasks", **TASK, taskId="a", delay=3600)
     before = server.do(OPERATOR, "GET", "tasks/a")

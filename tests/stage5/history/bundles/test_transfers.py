@@ -33,6 +33,8 @@ from tests.stage5.projects import runner_service
 from tests.support.small_disk import small_disk
 from tests.support.stored_bundles import Packed, packed
 
+pytestmark = pytest.mark.long
+
 DATA = random.Random(1).randbytes(2 * PIECE + 100)
 LARGE = packed({"data": DATA, "run.sh": b"true", "报告/a b.html": b"<script>"})
 
@@ -48,7 +50,6 @@ def problems(system: System) -> list[str]:
     return [job for problem in lost_files(survey) for job in problem.jobs]
 
 
-@pytest.mark.long
 def test_pieces_may_be_repeated_and_only_whole_bundles_can_be_used(make_system: MakeSystem, archive: Archive) -> None:
     system = bound(make_system(archive))
     client = system.serve()
@@ -63,7 +64,6 @@ def test_pieces_may_be_repeated_and_only_whole_bundles_can_be_used(make_system: 
         client.bundles.read(LARGE.id, "../data")
 
 
-@pytest.mark.long
 def test_invalid_uploads_are_refused_and_leave_nothing(system: System) -> None:
     system.serve()
     # It would unpack to 8 GiB.
@@ -173,7 +173,6 @@ def test_the_doctor_finds_a_damaged_bundle_and_an_upload_repairs_it(
     assert not next(checks(system.store, settings)).advice
 
 
-@pytest.mark.long
 def test_an_upload_continues_after_a_full_disk(make_system: MakeSystem, local_archive: Archive, tmp_path: Path) -> None:
     with small_disk(tmp_path / "disk", 8 * PIECE) as disk:
         system = bound(make_system(replace(local_archive, objects=FolderStore(disk.path))))
@@ -185,7 +184,6 @@ def test_an_upload_continues_after_a_full_disk(make_system: MakeSystem, local_ar
         assert script(system, LARGE.upload(system.service)) == b"true"
 
 
-@pytest.mark.long
 def test_an_upload_outlasts_a_killed_server_and_its_loss_is_reported(own_site: Site, tmp_path: Path) -> None:
     (tmp_path / "data").write_bytes(DATA)
     files, offsets = {"root": str(tmp_path), "include": ["data"]}, list[int]()

@@ -19,6 +19,8 @@ from tests.stage5.console.conftest import Browser
 from tests.stage5.history.log_search.conftest import ArchivedBackend
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 SHANGHAI = ZoneInfo("Asia/Shanghai")
 
 

@@ -20,6 +20,8 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.history.log_search.conftest import ArchivedBackend
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 
 def found(backend: ConsoleBackend, text: str, query: Query | None = None, limit: int = 50) -> list[str]:
     ids, cursor = list[str](), ""

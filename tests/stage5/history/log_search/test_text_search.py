@@ -19,6 +19,8 @@ from stage5_ops.history.archive.sql.search.excerpts import HEAD, TAIL, excerpt_o
 from stage5_ops.history.archive.sql.search.search_text import MatchingLine, SearchRequest, matching_line
 from stage5_ops.history.archive.sql.text_search import TextSearch
 
+pytestmark = pytest.mark.long
+
 LOGS = {
     "refused": b"starting\n\x1b[31mConnection \x1b[1mREFUSED\x1b[0m by db-1\r\nbye\n",
     "apart": b"connection made\nnothing refused\n",
@@ -153,7 +155,6 @@ def test_the_index_follows_late_output_and_deletions(archive: Archive) -> None:
     assert (indexed("late"), indexed("other")) == ([], [1])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_searches_work_if_the_user_may_not_create_the_extension(
     archive_settings: Mapping[str, str], caplog: pytest.LogCaptureFixture

@@ -19,6 +19,8 @@ from tests.stage5.console.conftest import MakeApi
 from tests.stage5.history.log_search.conftest import ArchivedBackend
 from tests.stage5.history.log_search.test_search import ask, found
 
+pytestmark = pytest.mark.long
+
 FILLER = "".join(f"{number}\n" for number in range(1000))
 IN_A_ROW = f"{FILLER}ORA-01555\n{FILLER}the end\n"
 IN_AN_OBJECT = random.Random(1).randbytes(40_000).hex() + IN_A_ROW

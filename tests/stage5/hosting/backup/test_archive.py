@@ -215,6 +215,7 @@ def test_a_backup_that_lacks_an_artifact_fails_unless_that_is_allowed(
     dts(*command, "--allow-missing")
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("old")
 def test_a_store_that_lists_nothing_gives_no_backup(
     source: RedisProcess, file: Path, monkeypatch: pytest.MonkeyPatch

@@ -77,6 +77,7 @@ def test_all_data_moves_between_the_embedded_server_and_redis(
     assert (file.stat().st_mode & 0o777, list(file.parent.iterdir())) == (0o600, [file])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("namespace", ["", "prod:", "{dts}:"])
 def test_other_namespaces_databases_and_programs_are_left_out(
     namespace: str, source: RedisProcess, target: RedisProcess, file: Path
@@ -97,6 +98,7 @@ def test_other_namespaces_databases_and_programs_are_left_out(
     assert TaskStore(target.client(), Keys("neighbour:")).get("theirs")
 
 
+@pytest.mark.long
 def test_a_restore_brings_back_no_login_link(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     links = TokenKeys(Keys("")).links
     driver_on(source.client(), "").submit()
@@ -112,6 +114,7 @@ def test_a_wrong_namespace_gives_no_empty_backup(source: RedisProcess, file: Pat
     assert list(file.parent.iterdir()) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("own_redis", [REAL, "embedded"], indirect=True)
 def test_the_documented_user_can_back_up_restore_and_resume(
     source: RedisProcess, target: RedisProcess, file: Path
@@ -138,6 +141,7 @@ def test_sentinels_lead_to_the_master_and_its_replica_gets_the_restore(file: Pat
         assert group.other(group.master()).client().exists("copy:task:t")
 
 
+@pytest.mark.long
 def test_a_server_that_writes_its_snapshot_to_disk_first_can_be_backed_up(own_redis: OwnRedis, file: Path) -> None:
     source = own_redis("--repl-diskless-sync", "no")
     driver_on(source.client()).submit()
@@ -157,6 +161,7 @@ def test_a_redis_without_sync_is_copied_in_one_step(own_redis: OwnRedis, target:
         assert_same_data(redis, target.client())
 
 
+@pytest.mark.long
 def test_a_large_redis_without_sync_is_not_paused(
     own_redis: OwnRedis, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -168,6 +173,7 @@ def test_a_large_redis_without_sync_is_not_paused(
     assert "+sync" not in str(raised.value)
 
 
+@pytest.mark.long
 def test_a_copy_that_takes_too_long_is_ended(own_redis: OwnRedis, monkeypatch: pytest.MonkeyPatch) -> None:
     redis = own_redis("--busy-reply-threshold", "10").client()
     monkeypatch.setattr(paused, "SCRIPT", "while true do end")
@@ -220,6 +226,7 @@ def test_a_file_that_appears_during_the_backup_is_kept(source: RedisProcess, fil
     assert [one.read_text() for one in file.parent.iterdir()] == ["another backup"]
 
 
+@pytest.mark.long
 def test_a_failed_backup_keeps_the_old_file(source: RedisProcess, file: Path) -> None:
     file.write_text("yesterday")
     source.kill()
@@ -258,6 +265,7 @@ def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -
     assert (old.keys / "rpc-secret").read_text() == "newer"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [NO_SYNC_DELAY, HOSTED], ids=["with SYNC", "without SYNC"])
 def test_a_backup_is_of_one_moment(options: list[str], own_redis: OwnRedis, target: RedisProcess, file: Path) -> None:
     source = own_redis(*options)

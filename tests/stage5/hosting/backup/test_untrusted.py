@@ -13,6 +13,8 @@ from stage5_ops.hosting.backup.file import MANIFEST, STORE, new_backup
 from tests.stage5.hosting.backup.helpers import dts
 from tests.support.servers import RedisProcess
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def backup(file: Path, tmp_path: Path) -> Path:
@@ -22,7 +24,6 @@ def backup(file: Path, tmp_path: Path) -> Path:
     return file
 
 
-@pytest.mark.long
 def test_a_restore_keeps_the_value_or_names_it(backup: Path, target: RedisProcess, tmp_path: Path) -> None:
     dts("restore", backup, "--data", tmp_path / "new")
     assert keep_untrusted(Settings.load({}), tmp_path / "new").untrusted == "refuse"

@@ -9,6 +9,8 @@ from common.process.settings import Settings
 from stage4_api.api.server import listen
 from stage5_ops.hosting.server.addresses import Address
 
+pytestmark = pytest.mark.long
+
 
 def test_a_reserved_port_is_taken_for_others_but_not_for_the_api_and_its_restarts() -> None:
     with ExitStack() as stack, socket.socket() as other:

@@ -20,6 +20,8 @@ from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.archives import local_variables, opened
 from tests.upgrade.conftest import SourceOf
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def directory(tmp_path: Path) -> DataDirectory:
@@ -69,7 +71,6 @@ def test_a_store_with_an_archive_refuses_a_server_without_it(directory: DataDire
 
 
 @pytest.mark.needs("git history")
-@pytest.mark.long
 def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_then_refuses_it(
     source_of: SourceOf, tmp_path: Path
 ) -> None:
@@ -101,7 +102,6 @@ def test_a_directory_of_0_4_0_is_archived_at_the_first_start_and_that_release_th
         assert "has format 2" in server.refused()
 
 
-@pytest.mark.long
 def test_an_external_redis_gets_no_archive_unless_one_is_named_and_then_needs_that(
     own_redis: OwnRedis, tmp_path: Path
 ) -> None:

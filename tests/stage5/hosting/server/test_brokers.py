@@ -10,6 +10,8 @@ from common.store.tasks import TaskStore
 from stage5_ops.hosting.server.brokers import agree_on_brokers
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 
+pytestmark = pytest.mark.long
+
 EPOCH_OF_REDIS = 1_800_000_000_000_000
 
 

@@ -30,6 +30,8 @@ from tests.stage5.hosting.server.members import MemberProcess, new_members, sett
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.stepping_clock import SteppingClock
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def machines(tmp_path: Path) -> Iterator[list[MemberProcess]]:
@@ -80,7 +82,6 @@ def problems(member: MemberProcess) -> str:
         return " ".join(problem["summary"] for problem in client.problems() if problem["kind"] != "disk-full")
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: list[MemberProcess]) -> None:
@@ -99,7 +100,6 @@ def test_the_list_names_the_servers_that_are_away_also_without_a_primary(three: 
     assert [states[member.address] for member in three] == ["away", "away", "not in sync"]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[MemberProcess]) -> None:
@@ -146,7 +146,6 @@ def test_one_server_grows_to_three_and_then_any_one_may_fail(machines: list[Memb
     assert first.client().get("early")
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_after_a_power_cut_the_replica_with_all_changes_takes_over(three: list[MemberProcess]) -> None:
     first, second, third = three
@@ -174,7 +173,6 @@ def test_after_a_power_cut_the_replica_with_all_changes_takes_over(three: list[M
     assert words(first.wait_until_ready()) == {"third lacks this", "first lacks this"}
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_primary_that_returns_at_once_with_an_empty_disk_takes_its_old_place(three: list[MemberProcess]) -> None:
@@ -197,7 +195,6 @@ def test_a_primary_that_returns_at_once_with_an_empty_disk_takes_its_old_place(t
     assert words(second) == {"kept"}
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]) -> None:
@@ -215,7 +212,6 @@ def test_clients_leave_a_primary_that_answers_nothing(three: list[MemberProcess]
     assert settled(*three) is primary
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.parametrize("returns", [False, True])
 def test_a_change_survives_the_promotion_of_a_replica_that_lacks_it(three: list[MemberProcess], returns: bool) -> None:
@@ -240,7 +236,6 @@ def test_a_change_survives_the_promotion_of_a_replica_that_lacks_it(three: list[
     assert words(second) == {"second lacks this", "later"}
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: list[MemberProcess]) -> None:
@@ -268,7 +263,6 @@ def test_members_are_replaced_and_removed(three: list[MemberProcess], machines: 
     write(first, "alone again")
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_the_last_member_becomes_one_server_by_a_backup(three: list[MemberProcess]) -> None:
@@ -307,7 +301,6 @@ def test_the_primary_is_replaced_after_a_clock_has_stepped_back(
     assert third.log.count("has stepped back") == 1
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_a_forgotten_server_stays_out_and_is_missed_until_a_third_one_joins(three: list[MemberProcess]) -> None:
     first, second, third = three
@@ -329,7 +322,6 @@ def test_a_forgotten_server_stays_out_and_is_missed_until_a_third_one_joins(thre
     until(lambda: not problems(first), within=60)
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_stopped_cluster_gets_a_new_ca(three: list[MemberProcess]) -> None:
@@ -349,7 +341,6 @@ def test_a_stopped_cluster_gets_a_new_ca(three: list[MemberProcess]) -> None:
     until(lambda: not problems(first), within=60)
 
 
-@pytest.mark.long
 def test_the_advice_for_a_damaged_ca_keeps_the_secrets(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server:
         options = ("--no-agent", "--listen", "0.0.0.0:0", "--name", "localhost")

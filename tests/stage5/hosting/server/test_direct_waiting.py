@@ -19,6 +19,8 @@ from stage5_ops.agents.presence.store import REACHABLE_EVERY
 from stage5_ops.base.agent_api.protocol import POLL, REPORT, START
 from stage5_ops.hosting.server.direct_waiting import DirectWaiting
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def resources(redis: Redis) -> Iterator[Resources]:

@@ -38,6 +38,7 @@ def stored_keys(directory: DataDirectory) -> int:
         return redis.dbsize()
 
 
+@pytest.mark.long
 def test_the_admin_token_is_printed_or_the_way_to_get_one(directory: DataDirectory) -> None:
     command = ["admin-token", "--data", str(directory.path)]
     assert "Start `dts server`" in str(CliRunner().invoke(server, command).exception)
@@ -48,6 +49,7 @@ def test_the_admin_token_is_printed_or_the_way_to_get_one(directory: DataDirecto
     assert json.loads(CliRunner().invoke(server, [*command, "--json"]).stdout) == {"token": "secret"}
 
 
+@pytest.mark.long
 def test_the_default_directory_depends_on_the_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     assert default_path() == Path("/var/lib/dts-server")
@@ -58,6 +60,7 @@ def test_the_default_directory_depends_on_the_user(monkeypatch: pytest.MonkeyPat
     assert default_path() == Path.home() / ".local/state/dts-server"
 
 
+@pytest.mark.long
 def test_an_empty_directory_is_made_private_and_one_with_other_files_is_left_alone(tmp_path: Path) -> None:
     for name in ("empty", "used"):
         (tmp_path / name).mkdir()
@@ -80,6 +83,7 @@ def test_a_directory_of_another_user_is_refused(directory: DataDirectory) -> Non
     assert not list(directory.path.iterdir())
 
 
+@pytest.mark.long
 def test_a_newer_format_is_refused_and_unknown_fields_of_this_one_are_kept(directory: DataDirectory) -> None:
     directory.create()
     file = directory.path / "server.json"
@@ -92,11 +96,13 @@ def test_a_newer_format_is_refused_and_unknown_fields_of_this_one_are_kept(direc
     assert file.read_text() == '{"format": 5}'
 
 
+@pytest.mark.long
 def test_two_commands_never_start_a_store_on_the_same_files(directory: DataDirectory) -> None:
     with directory.store(create=True), pytest.raises(DirectoryInUse, match="Wait for its end"), directory.store():
         pass
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "end",
     [
@@ -127,6 +133,7 @@ def test_damage_in_the_middle_is_cut_only_on_request(directory: DataDirectory) -
     assert 10 < stored_keys(directory) < 30
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("text", ["8080", ":8080", "host", "host:70000", "http://host:80", "::1:80", "host:٨٠"])
 def test_an_address_that_is_not_host_and_port_is_refused(text: str) -> None:
     with pytest.raises(BadSetting, match="is not HOST:PORT"):

@@ -26,6 +26,7 @@ def admit(path: Path, redis: RedisProcess, **settings: str) -> str:
     return Admission(directory, Settings(redis_url=redis.url, **settings), redis.client(), embedded=False).admit()
 
 
+@pytest.mark.long
 def test_servers_with_the_same_host_name_get_different_names_and_keep_them(own_redis: OwnRedis, tmp_path: Path) -> None:
     redis = own_redis()
     first = admit(tmp_path / "a", redis)
@@ -39,6 +40,7 @@ def test_servers_with_the_same_host_name_get_different_names_and_keep_them(own_r
         admit(tmp_path / "b", redis, rpc_secret="another one")
 
 
+@pytest.mark.long
 def test_a_directory_with_data_refuses_an_empty_redis(own_redis: OwnRedis, tmp_path: Path) -> None:
     redis = own_redis()
     with DataDirectory(tmp_path / "a").store(create=True):
@@ -48,6 +50,7 @@ def test_a_directory_with_data_refuses_an_empty_redis(own_redis: OwnRedis, tmp_p
     assert redis.client().dbsize() == 0
 
 
+@pytest.mark.long
 def test_a_directory_that_has_served_a_redis_refuses_all_other_stores(own_redis: OwnRedis, tmp_path: Path) -> None:
     redis = own_redis()
     admit(tmp_path / "a", redis)
@@ -60,12 +63,14 @@ def test_a_directory_that_has_served_a_redis_refuses_all_other_stores(own_redis:
         admit(tmp_path / "a", redis)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("text", [b"", b"ssh: no route", b"dts-keys-1:e30=", b"dts-keys-1:eyJjYS5", b"dts-keys-1:W10="])
 def test_keys_that_are_cut_off_or_missing_are_refused(text: bytes) -> None:
     with pytest.raises(BadSetting, match="not the whole output"):
         parse_export(text)
 
 
+@pytest.mark.long
 def test_calls_stay_on_loopback_if_all_servers_are_there() -> None:
     settings = Settings(redis_url="redis://:secret@127.0.0.1:6379/0", zookeeper="localhost:2181/dts", kafka="[::1]:9")
     assert rpc_host(Address("127.0.0.1", 8080), settings) == "127.0.0.1"

@@ -9,6 +9,8 @@ import pytest
 
 from stage5_ops.base import data_option, image
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def _in_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -22,6 +22,8 @@ from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import PROGRAM
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
@@ -45,7 +47,6 @@ class SeparateAgent(JoinedAgent):
             self.process = subprocess.Popen(command, env=server.env, stdout=log, stderr=log)
 
 
-@pytest.mark.long
 def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labels(server: ServerProcess) -> None:
     server.env |= {"DTS_LABELS": "zone=a", "DTS_USERS": "", "DTS_TASK_USER": ""}
     server.start("--listen", "127.0.0.2:0")
@@ -56,7 +57,6 @@ def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labe
         assert [agent["agent"] for agent in client.agents()] == [socket.gethostname()]
 
 
-@pytest.mark.long
 def test_after_kill_9_tasks_start_before_any_old_lease_has_expired(server: ServerProcess) -> None:
     with server.start().client() as client:
         interrupted = client.submit('test "$TASK_ATTEMPT" -gt 1 || exec sleep 1000')
@@ -67,7 +67,6 @@ def test_after_kill_9_tasks_start_before_any_old_lease_has_expired(server: Serve
         assert client.wait(interrupted.task_id, 40).status is Status.SUCCESS
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: ServerProcess) -> None:
     output_of(server.start(), "true")
@@ -84,7 +83,6 @@ def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: Serv
 
 
 @pytest.mark.needs("root")
-@pytest.mark.long
 def test_a_separate_agent_has_no_secret_of_the_server_and_its_task_outlives_it(
     server: ServerProcess, own_redis: OwnRedis, tmp_path: Path
 ) -> None:
@@ -114,7 +112,6 @@ def test_a_damaged_identity_is_refused_with_what_to_do(stored: Any, tmp_path: Pa
         read_identity(tmp_path)
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_removed_agent_is_not_missed_names_its_work_and_can_return(tmp_path: Path) -> None:
     with ServerProcess(tmp_path, env={"DTS_AGENT": "own", "DTS_LABELS": "disk=big"}).start() as server:

@@ -22,6 +22,8 @@ from stage5_ops.hosting.server.rest import Rest, RestWatch
 from stage5_ops.hosting.server.rest_store import RESTING_HZ, USUAL_HZ
 from tests.stage5.hosting.server.running import ServerProcess
 
+pytestmark = pytest.mark.long
+
 
 def test_a_jump_of_the_clock_ends_the_rest(own_redis: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> None:
     url, rest = own_redis().url, Rest()
@@ -69,7 +71,6 @@ def wait_for_rest(server: ServerProcess) -> None:
         )
 
 
-@pytest.mark.long
 def test_steps_notifications_and_schedules_wake_a_real_server(server: ServerProcess) -> None:
     with server.client() as client:
         client.submit("true", delay=86_400)
@@ -86,7 +87,6 @@ def test_steps_notifications_and_schedules_wake_a_real_server(server: ServerProc
     assert server.stop() == 0
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_server_rests_while_tasks_run_and_wakes_for_their_end_or_cancel(server: ServerProcess) -> None:
     flag = server.home / "flag"
@@ -103,7 +103,6 @@ def test_a_server_rests_while_tasks_run_and_wakes_for_their_end_or_cancel(server
         assert client.wait(endless, 15).status == "CANCELLED"
 
 
-@pytest.mark.long
 def test_a_resting_server_takes_back_the_task_of_an_agent_whose_lease_ends(server: ServerProcess) -> None:
     with server.client() as client, server.store() as store:
         Leases(store.redis, store.keys).take("db1", "b", 600, {"joined": 1, "info": '{"slots": 1}'})
@@ -123,7 +122,6 @@ def test_a_resting_server_takes_back_the_task_of_an_agent_whose_lease_ends(serve
         assert client.get(task).status == "PENDING"
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_manager_that_is_killed_at_rest_does_not_wait_for_its_old_session(server: ServerProcess) -> None:
     wait_for_rest(server)

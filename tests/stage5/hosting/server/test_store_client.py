@@ -17,6 +17,8 @@ from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.store_client import embedded_client
 from tests.support.task_driver import TaskDriver
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def valkey(tmp_path: Path) -> Iterator[Valkey]:
@@ -26,7 +28,6 @@ def valkey(tmp_path: Path) -> Iterator[Valkey]:
 
 
 @pytest.mark.parametrize(("size", "message"), [(1, "Timeout reading"), (8_000_000, "Timeout writing")])
-@pytest.mark.long
 def test_a_command_for_a_frozen_store_ends_with_a_timeout(valkey: Valkey, size: int, message: str) -> None:
     assert valkey.process
     with embedded_client(valkey, answer_within=1.0, repeats=0) as redis:

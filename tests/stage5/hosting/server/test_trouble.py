@@ -22,6 +22,8 @@ from tests.stage5.hosting.server.kills import kill_under_load
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.small_disk import small_disk
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[ServerProcess]:
@@ -29,7 +31,6 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
         yield process
 
 
-@pytest.mark.long
 def test_a_port_that_is_taken_is_named_with_the_way_out(server: ServerProcess) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         address = f"127.0.0.1:{other.getsockname()[1]}"
@@ -50,7 +51,6 @@ def test_a_start_waits_for_the_port_of_a_server_that_is_ending(tmp_path: Path, m
     assert str(endpoint.address) == address
 
 
-@pytest.mark.long
 def test_a_second_server_on_the_directory_is_refused(server: ServerProcess, tmp_path: Path) -> None:
     server.start()
     assert server.process
@@ -60,14 +60,12 @@ def test_a_second_server_on_the_directory_is_refused(server: ServerProcess, tmp_
         assert client.run("true").status is Status.SUCCESS
 
 
-@pytest.mark.long
 def test_a_part_that_refuses_its_settings_ends_the_start(server: ServerProcess) -> None:
     server.env["DTS_RPC_LISTEN"] = "nonsense"
     assert "its manager can't run" in server.refused()
     assert "DTS_RPC_LISTEN" in server.log
 
 
-@pytest.mark.long
 def test_a_damaged_last_block_is_repaired_after_a_copy_but_lost_files_are_not(server: ServerProcess) -> None:
     with server.start().client() as client:
         task_id = client.run("true").task_id
@@ -84,7 +82,6 @@ def test_a_damaged_last_block_is_repaired_after_a_copy_but_lost_files_are_not(se
     assert "are missing or were replaced" in server.refused()
 
 
-@pytest.mark.long
 def test_a_full_disk_gives_503_and_a_banner_and_all_goes_on_when_there_is_room(tmp_path: Path) -> None:
     with small_disk(tmp_path / "disk", 8 << 20) as disk, ServerProcess(tmp_path, disk.path / "data") as server:
         headers = {"Authorization": f"Bearer {server.start().token}"}
@@ -116,7 +113,6 @@ def test_a_full_disk_gives_503_and_a_banner_and_all_goes_on_when_there_is_room(t
             assert client.task(before).status is Status.SUCCESS
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_kills_at_random_moments_under_load_lose_nothing(tmp_path: Path) -> None:
     assert kill_under_load(tmp_path, kills=3, seed=secrets.randbelow(1_000_000)) > 0

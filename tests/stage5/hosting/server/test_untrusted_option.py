@@ -18,12 +18,14 @@ def start(*directories: Path, **environ: str) -> str:
     return keep_untrusted(Settings.load(environ), *directories).untrusted
 
 
+@pytest.mark.long
 def test_a_value_stays_until_another_is_given(tmp_path: Path) -> None:
     assert start(tmp_path) == "run"
     for value in ("sandbox", "refuse", "run"):
         assert start(tmp_path, DTS_UNTRUSTED=value) == start(tmp_path) == value
 
 
+@pytest.mark.long
 def test_an_agent_with_its_own_home_begins_with_the_servers_value(tmp_path: Path) -> None:
     start(tmp_path, DTS_UNTRUSTED="refuse")
     assert start(tmp_path / "home", tmp_path) == "refuse"
@@ -39,6 +41,7 @@ def test_a_damaged_value_does_not_mean_run(content: bytes, tmp_path: Path) -> No
     assert start(tmp_path, DTS_UNTRUSTED="sandbox") == start(tmp_path) == "sandbox"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("option", ["--no-agent", "--separate-agent"])
 def test_a_server_that_runs_no_agent_refuses_the_option(option: str, tmp_path: Path) -> None:
     refused = CliRunner().invoke(server, ["--data", str(tmp_path), option, "--untrusted", "refuse"])

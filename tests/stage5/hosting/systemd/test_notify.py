@@ -18,6 +18,8 @@ from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import AS_INSTALLED, start
 from tests.stage5.roles import roles
 
+pytestmark = pytest.mark.long
+
 READY = "READY=1\nSTATUS="
 CREDENTIALS = struct.Struct("3i")
 
@@ -52,7 +54,6 @@ def test_a_service_that_keeps_waiting_counts_as_started_and_says_so(
     assert next_ready(listener) == os.getpid()
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_server_and_its_agents_notify_when_ready_and_tasks_get_no_socket(
     listener: socket.socket, tmp_path: Path
@@ -81,7 +82,6 @@ def test_a_server_and_its_agents_notify_when_ready_and_tasks_get_no_socket(
         assert client.log(task.task_id) == "unset\n"
 
 
-@pytest.mark.long
 def test_each_role_notifies_when_ready(listener: socket.socket, own_redis: OwnRedis, tmp_path: Path) -> None:
     with roles(tmp_path, {"DTS_REDIS_URL": own_redis().url, "DTS_RPC_SECRET": "s3cret" * 6}) as cluster:
         for name in ("manager-1", "scheduler-1", "api-1", "agent-1"):

@@ -93,6 +93,7 @@ def test_systemd_accepts_each_unit(role: str, user: int, home: Path, monkeypatch
     assert not (home / ".config").exists()
 
 
+@pytest.mark.long
 def test_a_user_gets_a_running_service_and_learns_about_lingering(home: Path, server_unit: Path) -> None:
     done = dts("install", "server", "--now", "--json")
     assert json.loads(done.stdout)["unit"] == str(server_unit)
@@ -104,6 +105,7 @@ def test_a_user_gets_a_running_service_and_learns_about_lingering(home: Path, se
     assert (home / ".config/dts/server.env").stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.long
 def test_the_servers_settings_file_names_each_unit_that_reads_it(home: Path) -> None:
     dts("install", "server")
     settings = home / ".config/dts/server.env"
@@ -129,6 +131,7 @@ def test_systemd_accepts_the_units_of_joined_agents(user: int, home: Path, monke
     assert ["After=dts-server.service" in text for text in texts.values()] == [False, True, True]
 
 
+@pytest.mark.long
 def test_each_unit_waits_for_its_main_process_and_logs_crashes_as_errors(home: Path) -> None:
     dts("install", "server")
     dts("install", "agent")
@@ -138,6 +141,7 @@ def test_each_unit_waits_for_its_main_process_and_logs_crashes_as_errors(home: P
     assert found == [("notify", None, "err")] * 7
 
 
+@pytest.mark.long
 def test_the_unit_of_the_local_agent_goes_with_no_agent_and_with_the_server(home: Path, server_unit: Path) -> None:
     agent_unit = server_unit.with_name("dts-local-agent.service")
     for removing in (("install", "server", "--no-agent"), ("uninstall", "server")):
@@ -148,12 +152,14 @@ def test_the_unit_of_the_local_agent_goes_with_no_agent_and_with_the_server(home
     assert (home / "calls").read_text().count("disable --now dts-local-agent.service") == 2
 
 
+@pytest.mark.long
 def test_a_failed_join_installs_nothing(server_unit: Path) -> None:
     assert "both the URL and the TOKEN" in dts("install", "agent", "https://dts.example").stderr
     assert dts("install", "agent", "http://127.0.0.1:1", "not a token").exit_code == 2
     assert not server_unit.parent.exists()
 
 
+@pytest.mark.long
 def test_options_are_passed_on_with_absolute_paths(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = str(Path(sys.executable).with_name("dts"))
     program = path if re.fullmatch(r"[\w@+=:,./-]+", path) else f'"{path}"'
@@ -167,10 +173,12 @@ def test_options_are_passed_on_with_absolute_paths(home: Path, monkeypatch: pyte
     ) in text
 
 
+@pytest.mark.long
 def test_every_option_of_the_server_can_be_passed_on() -> None:
     assert {one.opts[0] for one in server.params} <= {one.opts[0] for one in install_server.params}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("options", "message"),
     [
@@ -194,6 +202,7 @@ def test_an_unusable_environment_file_is_refused(mode: int, text: str, message: 
     assert message in dts("install", "agent", "--env-file", home / "own.env").stderr
 
 
+@pytest.mark.long
 def test_settings_of_the_shell_are_named_but_not_copied(server_unit: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DTS_REDIS_PASSWORD", "very-secret")
     done = dts("install", "server")
@@ -201,12 +210,14 @@ def test_settings_of_the_shell_are_named_but_not_copied(server_unit: Path, monke
     assert "very-secret" not in done.output + server_unit.read_text()
 
 
+@pytest.mark.long
 def test_an_agent_starts_only_when_it_has_its_settings(home: Path) -> None:
     assert "needs DTS_REDIS_URL and DTS_RPC_SECRET" in dts("install", "agent", "--now").stderr
     (home / ".config/dts/agent.env").write_text("DTS_REDIS_URL=redis://127.0.0.1:1\nDTS_RPC_SECRET_FILE=/secret\n")
     assert dts("install", "agent", "--now").exit_code == 0
 
 
+@pytest.mark.long
 def test_a_second_installation_does_not_forget_the_data_directory(home: Path, server_unit: Path) -> None:
     dts("install", "server", "--data", home / "mine")
     done = dts("install", "server", "--no-agent")
@@ -215,6 +226,7 @@ def test_a_second_installation_does_not_forget_the_data_directory(home: Path, se
     assert "--no-agent" in server_unit.read_text()
 
 
+@pytest.mark.long
 def test_a_unit_of_somebody_else_is_neither_replaced_nor_removed(server_unit: Path) -> None:
     server_unit.parent.mkdir(parents=True)
     server_unit.write_text("[Service]\n")
@@ -222,6 +234,7 @@ def test_a_unit_of_somebody_else_is_neither_replaced_nor_removed(server_unit: Pa
     assert server_unit.read_text() == "[Service]\n"
 
 
+@pytest.mark.long
 def test_a_service_that_ends_at_once_is_stopped_and_its_log_is_shown(home: Path) -> None:
     (home / "state").write_text("MainPID=0\nSubState=auto-restart\n")
     (home / "log").write_text("port 8080 is taken")
@@ -230,12 +243,14 @@ def test_a_service_that_ends_at_once_is_stopped_and_its_log_is_shown(home: Path)
     assert (home / "calls").read_text().endswith("--user stop dts-server\n")
 
 
+@pytest.mark.long
 def test_a_service_that_waits_for_its_servers_keeps_running_and_its_log_is_shown(home: Path) -> None:
     (home / "log").write_text("WARNING wrong user or password")
     done = dts("install", "server", "--now")
     assert (done.exit_code, "not ready yet" in done.stderr, "wrong user or password" in done.stderr) == (0, True, True)
 
 
+@pytest.mark.long
 def test_a_slow_server_is_waited_for_until_it_is_ready(home: Path) -> None:
     lines = ("Started dts-server", "INFO dts.api ready: serves", "INFO dts.server ready: the console is at …")
     (home / "log").write_text("\n".join(lines) + "\n")
@@ -246,6 +261,7 @@ def test_a_slow_server_is_waited_for_until_it_is_ready(home: Path) -> None:
     assert (home / "asked").read_text() == "\n" * len(lines)
 
 
+@pytest.mark.long
 def test_without_a_session_the_unit_is_written_and_the_error_says_how_to_get_one(home: Path, server_unit: Path) -> None:
     (home / "no-bus").touch()
     done = dts("install", "server", "--now")
@@ -254,6 +270,7 @@ def test_without_a_session_the_unit_is_written_and_the_error_says_how_to_get_one
     assert server_unit.exists()
 
 
+@pytest.mark.long
 def test_uninstalling_keeps_data_and_settings(home: Path, server_unit: Path) -> None:
     (home / "data").mkdir()
     (home / "data/admin-token").touch()
@@ -288,11 +305,13 @@ def test_files_that_only_root_can_use_are_refused(system_unit: Callable[..., Uni
     assert not system_unit().scope.units.exists()
 
 
+@pytest.mark.long
 def test_a_system_service_never_runs_as_root() -> None:
     with pytest.raises(BadSetting, match="tasks would run as root"):
         account.ensure_account("root")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("role", "count"), [("server", 2), ("agent", 1)])
 def test_untrusted_is_in_each_unit_until_it_is_given_again(role: str, count: int, server_unit: Path) -> None:
     for options, value in ((["--untrusted", "sandbox"], "sandbox"), ([], "sandbox"), (["--untrusted", "run"], "run")):
@@ -310,6 +329,7 @@ def test_untrusted_is_refused_where_it_would_have_no_effect(home: Path) -> None:
     assert "would override --untrusted" in refused.stderr
 
 
+@pytest.mark.long
 def test_services_that_run_tasks_allow_setgid_programs(system_unit: Callable[..., Unit]) -> None:
     server = system_unit()
     for unit in (server, replace(server, role="local-agent"), replace(server, role="agent", joined=True)):
@@ -317,6 +337,7 @@ def test_services_that_run_tasks_allow_setgid_programs(system_unit: Callable[...
     assert "NoNewPrivileges=yes" in replace(server, command=("/bin/dts", "server", "--no-agent")).text()
 
 
+@pytest.mark.long
 def test_a_member_keeps_its_options_and_gains_no_agent(home: Path, server_unit: Path) -> None:
     certificate = home / 'a "$1" 100%.pem'
     certificate.touch()
@@ -332,6 +353,7 @@ def test_a_member_keeps_its_options_and_gains_no_agent(home: Path, server_unit: 
     assert ":9443 --private-address 127.0.0.1:7379 --name dts.internal --separate-agent\n" in server_unit.read_text()
 
 
+@pytest.mark.long
 def test_the_directory_decides_whether_a_server_is_a_member(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", os.getuid)
     monkeypatch.setattr("stage5_ops.hosting.systemd.scope.current_scope", lambda: Scope(home, home, home))
@@ -347,6 +369,7 @@ def test_the_directory_decides_whether_a_server_is_a_member(home: Path, monkeypa
     assert "--private-address" not in unit.read_text()
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("home")
 def test_a_second_installation_names_the_options_that_it_drops() -> None:
     first = ("install", "server", "--listen", "127.0.0.1:8443", "--name", "dts.internal", "--no-agent")

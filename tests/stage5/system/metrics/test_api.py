@@ -20,6 +20,8 @@ from stage5_ops.system.metrics.base import create_registry
 from stage5_ops.system.metrics.endpoint import SERVICE
 from tests.support.servers import FakeRedisServer
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def registry() -> Iterator[MemoryRegistry]:
@@ -61,7 +63,6 @@ def test_a_request_that_is_refused_early_is_counted_too(registry: MemoryRegistry
     assert "dts_api_open_requests 1.0" in client.get("/metrics").get_data(as_text=True)
 
 
-@pytest.mark.long
 def test_a_waiting_request_does_not_count_as_slow(registry: MemoryRegistry) -> None:
     client = _client(registry)
     task_id = client.post("/api/v1/tasks", json={"content": "true"}).json["taskId"]  # type: ignore[index]
@@ -95,7 +96,6 @@ def test_metrics_need_the_role_viewer(registry: MemoryRegistry, tmp_path: Path, 
     assert client.get(path, headers={"Authorization": f"Bearer {secret}"}).status_code == 200
 
 
-@pytest.mark.long
 def test_the_openapi_document_has_both_routes(registry: MemoryRegistry) -> None:
     document = _client(registry).get("/api/v1/openapi.json").json
     assert document

@@ -14,6 +14,8 @@ from stage5_ops.history.archive.parts import Part
 from stage5_ops.system.metrics import archive
 from stage5_ops.system.metrics.archive import ArchiveMonitor
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def store(redis: Redis) -> TaskStore:

@@ -20,6 +20,8 @@ from common.rpc.providers import provider_addresses, provider_group
 from dts_tools.lab.until import until
 from stage5_ops.system.metrics.endpoint import MOST, SERVICE, MetricsEndpoint
 
+pytestmark = pytest.mark.long
+
 Serve = Callable[..., MetricsEndpoint]
 
 

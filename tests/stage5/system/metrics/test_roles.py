@@ -38,6 +38,8 @@ from stage5_ops.system.problems.scan import ProblemScan
 from tests.support.doc_pages import ROOT
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
+pytestmark = pytest.mark.long
+
 SETTINGS = Settings.load({}, slots=7, lease=5)
 
 

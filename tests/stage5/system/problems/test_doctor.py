@@ -3,6 +3,7 @@
 from functools import partial
 from pathlib import Path
 
+import pytest
 from redis import Redis
 
 from common.process.settings import Settings
@@ -11,6 +12,8 @@ from dts_tools.doctor.verdicts import bad, ok, warn
 from stage5_ops.system.problems.doctor import agents_with_one_address, same_checks
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.agents.gateway.rig import INFO, Rig
+
+pytestmark = pytest.mark.long
 
 
 def test_agents_that_are_too_old_for_several_servers_are_named(redis: Redis) -> None:

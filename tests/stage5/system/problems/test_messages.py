@@ -39,6 +39,8 @@ from stage5_ops.system.problems.operations import StoreProblems
 from tests.stage5.automation.late_runs.conftest import HOOK, HOUR, MINUTE, LateHarness
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 
+pytestmark = pytest.mark.long
+
 DAY, DELAY = 24 * HOUR, 5 * MINUTE
 LOST = Problem(ProblemKind.AGENT_LOST, "db-1", "Agent db-1 is lost.", "Run `dts agents`.", page="/agents")
 DISK = Problem(ProblemKind.DISK_FULL, "server-1", phrase("scan.hangs", "the check takes too long"), "Free some space.")

@@ -14,6 +14,8 @@ from tests.stage5.projects import add_projects, member
 from tests.stage5.system.problems import test_messages
 from tests.stage5.system.problems.test_messages import DISK, LOST, System
 
+pytestmark = pytest.mark.long
+
 system = test_messages.system
 
 

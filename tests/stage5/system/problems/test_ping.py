@@ -21,6 +21,8 @@ from tests.conftest import OwnRedis
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.support.patience import PATIENCE
 
+pytestmark = pytest.mark.long
+
 
 def test_the_ping_stops_whenever_nothing_would_start(own_redis: OwnRedis, caplog: pytest.LogCaptureFixture) -> None:
     with receiving() as receiver, connect(own_redis().url, answer_within=PATIENCE) as redis:

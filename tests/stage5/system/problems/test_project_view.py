@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from redis import Redis
 
 from common.clock import SystemClock
@@ -19,6 +20,8 @@ from stage5_ops.base.runs import RunRef
 from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from tests.stage5.projects import add_projects, member
 from tests.support.task_driver import TaskDriver
+
+pytestmark = pytest.mark.long
 
 
 def test_a_team_learns_that_nothing_starts_but_sees_nothing_else_of_the_server(redis: Redis) -> None:

@@ -2,8 +2,12 @@
 
 import json
 
+import pytest
+
 from stage5_ops.base.problems import Problem, ProblemKind, ProblemList
 from stage5_ops.system.problems.rpc_form import KINDS_OF_0_8, PROBLEM_LIST
+
+pytestmark = pytest.mark.long
 
 
 def test_an_old_api_gets_only_kinds_that_it_knows_and_a_new_one_gets_all() -> None:

@@ -29,6 +29,8 @@ from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.patience import PATIENCE
 from tests.support.small_disk import small_disk
 
+pytestmark = pytest.mark.long
+
 PROBLEM, RESOLVED = "system.problem", "system.resolved"
 
 
@@ -157,7 +159,6 @@ def test_a_server_refuses_an_invalid_receiver_before_it_starts_anything(tmp_path
         Server(DataDirectory(tmp_path), Settings.load({"DTS_NOTIFY_URL": "nonsense"}), Options())
 
 
-@pytest.mark.long
 def test_a_server_reports_its_full_disk_once_although_its_parts_and_itself_restart(tmp_path: Path) -> None:
     with (
         receiving() as receiver,

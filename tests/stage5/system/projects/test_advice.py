@@ -11,6 +11,8 @@ from dts_tools.cli.root import root
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.system.projects.conftest import Server, apply, job, refusal
 
+pytestmark = pytest.mark.long
+
 IMPORT = "schedule import - --user --source db1 --replace --prune"
 WITHOUT_PROJECT = {
     "they use no API": "tiny,read,diff,simulate,replay,docs,help,secret new-key,service,infra,completion,launcher",
@@ -50,7 +52,6 @@ def test_every_command_takes_a_project_or_has_a_reason() -> None:
     assert sorted(lacking(root, "")) == sorted(excused)
 
 
-@pytest.mark.long
 def test_an_import_matches_and_prunes_only_in_the_project_of_its_lines(server: Server) -> None:
     admin, both = Shell(server), Shell(server, "billing", "shop")
     both(f"{IMPORT} --prefix billing-", "@daily date\n@hourly sync\n")
@@ -66,7 +67,6 @@ def test_an_import_matches_and_prunes_only_in_the_project_of_its_lines(server: S
     assert sorted(server.store.schedule_ids()) == ["billing-close", "billing-date", "shop-uptime", "uptime"]
 
 
-@pytest.mark.long
 def test_imported_names_get_the_prefix_of_the_callers_project(server: Server) -> None:
     dts, lines = Shell(server, "billing"), "PGPASSWORD=very-secret\n@daily date\n@weekly billing-close\n"
     assert "scheduleId: billing-date" in dts(f"{IMPORT} --dry-run", lines).stdout
@@ -75,7 +75,6 @@ def test_imported_names_get_the_prefix_of_the_callers_project(server: Server) ->
     assert sorted(server.store.schedule_ids()) == ["billing-close", "billing-date"]
 
 
-@pytest.mark.long
 def test_apply_and_run_keep_to_the_chosen_project(server: Server) -> None:
     dts = Shell(server)
     dts("apply - --source ops --project shop", job("billing-x"), code=2)
@@ -84,7 +83,6 @@ def test_apply_and_run_keep_to_the_chosen_project(server: Server) -> None:
     dts("run billing-x --project billing")
 
 
-@pytest.mark.long
 def test_a_refusal_gives_only_advice_that_helps(server: Server) -> None:
     dts = Shell(server, "billing")
     refused = dts("schedule add Billing-z --every 1h date", code=4)
@@ -94,7 +92,6 @@ def test_a_refusal_gives_only_advice_that_helps(server: Server) -> None:
     assert "'billing-export'" in refusal(server.admin, job("billing-x", "after: {job: export}"))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("command", ["run --request-id r1 shop-x", "submit --project shop --request-id r1 date"])
 def test_a_later_project_can_use_the_request_ids_of_a_removed_one(server: Server, command: str) -> None:
     dts, runs = Shell(server), set[str]()
@@ -109,7 +106,6 @@ def test_a_later_project_can_use_the_request_ids_of_a_removed_one(server: Server
     assert len(runs) == 2
 
 
-@pytest.mark.long
 def test_new_tokens_say_where_they_count_if_the_server_has_projects(server: Server) -> None:
     dts = Shell(server)
     assert "an admin on the whole server" in dts("token new a --role admin").stderr

@@ -17,8 +17,9 @@ from tests.stage5.hosting.server.members import new_members, settled
 from tests.stage5.projects import add_projects
 from tests.stage5.system.projects.conftest import Server
 
+pytestmark = pytest.mark.long
 
-@pytest.mark.long
+
 def test_a_project_is_added_before_its_secret_and_then_changed_and_removed(own_site: Site) -> None:
     dts = own_site.dts
 
@@ -34,7 +35,6 @@ def test_a_project_is_added_before_its_secret_and_then_changed_and_removed(own_s
     assert [dts("project", "remove", "billing").returncode for _ in range(2)] == [0, 3]
 
 
-@pytest.mark.long
 def test_a_project_is_never_ignored_by_a_command_that_uses_the_store(site: Site) -> None:
     store = f"unix://{site.server.data}/store/valkey.sock"
 
@@ -71,7 +71,6 @@ def test_the_chosen_project_gets_new_tasks_and_limits_lists(server: Server, monk
     assert [item.value for item in offered] == ["default", "billing"]
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_all_three_servers_know_a_project_and_get_the_new_format(tmp_path: Path) -> None:
     with ExitStack() as stack:

@@ -2,8 +2,12 @@
 
 from typing import Any
 
+import pytest
+
 from dts_client import Client
 from tests.stage5.system.projects.conftest import Server
+
+pytestmark = pytest.mark.long
 
 TASK = {"content": "true"}
 

@@ -61,6 +61,7 @@ def test_a_project_is_refused_while_something_would_break(server: Server, docume
     assert PROJECTS not in server.store.used_features()
 
 
+@pytest.mark.long
 def test_a_dry_run_lists_what_moves_and_who_keeps_a_role_and_leaves_the_way_back_open(server: Server) -> None:
     server.secret("db")
     apply(server.admin, job("billing-a"), job("billingx-b"), "calendarId: days", ON_DAYS.format("billing-s", "days"))
@@ -73,6 +74,7 @@ def test_a_dry_run_lists_what_moves_and_who_keeps_a_role_and_leaves_the_way_back
     assert PROJECTS not in server.store.used_features()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["job", "workflow", "step", "schedule"])
 def test_an_unfinished_run_must_end_first_and_then_stays_in_default(server: Server, way: str) -> None:
     admin = server.admin
@@ -95,6 +97,7 @@ def test_an_unfinished_run_must_end_first_and_then_stays_in_default(server: Serv
     assert server.member("admin", "billing").get(task) is None
 
 
+@pytest.mark.long
 def test_a_job_without_a_machine_moves_once_its_schedule_is_paused(server: Server) -> None:
     apply(server.admin, job("billing-a", "schedule: {every: 1d}"))
     server.admin.pause_schedule("billing-a")
@@ -102,6 +105,7 @@ def test_a_job_without_a_machine_moves_once_its_schedule_is_paused(server: Serve
     assert "runs of billing-a will wait" in server.admin.add_project("billing")["notes"][0]
 
 
+@pytest.mark.long
 def test_a_run_that_starts_during_the_check_is_noticed(server: Server) -> None:
     apply(server.admin, job("billing-a"))
     began, projects = server.store.now(), ProjectStore(server.store)
@@ -112,6 +116,7 @@ def test_a_run_that_starts_during_the_check_is_noticed(server: Server) -> None:
     assert answers == [Answer.FENCED, Answer.OK]
 
 
+@pytest.mark.long
 def test_the_secret_of_the_servers_receiver_is_not_adopted(server: Server) -> None:
     server.secret("ops-chat")
     limits = limits_of(Settings.load(notify_url="mailto:a@example.com,secret:ops-chat"))
@@ -121,6 +126,7 @@ def test_the_secret_of_the_servers_receiver_is_not_adopted(server: Server) -> No
     assert why.startswith("DTS_NOTIFY_URL names the secret ops-chat")
 
 
+@pytest.mark.long
 def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redis) -> None:
     teams = Teams(redis)
     teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
@@ -142,6 +148,7 @@ def test_a_machine_comes_along_unless_a_schedule_that_stays_needs_it(redis: Redi
     assert "it has machines: db1" in str(StoreProjects.on(teams.service).remove_project("sales", "test").document)
 
 
+@pytest.mark.long
 def test_names_that_nearly_have_the_prefix_are_named(server: Server) -> None:
     apply(server.admin, *map(job, ("Billing-up", "billing", "billing_us", "billings")))
 
@@ -162,6 +169,7 @@ def with_jobs(redis: Redis, jobs: dict[str, dict[str, Any]]) -> Teams:
     return teams
 
 
+@pytest.mark.long
 def test_rollouts_and_parameters_that_lose_a_machine_are_named_on_both_sides(redis: Redis) -> None:
     jobs = {name: rollout() for name in ("patch", "sales-patch", "web-patch")}
     jobs |= {"listed": rollout(onEach=["db1"]), "other": rollout(onEach=["db2"]), "www": rollout(labels={"a": "b"})}
@@ -178,6 +186,7 @@ def test_rollouts_and_parameters_that_lose_a_machine_are_named_on_both_sides(red
     ]
 
 
+@pytest.mark.long
 def test_a_borrowed_machine_keeps_schedules_running_unless_they_need_an_own_one(redis: Redis) -> None:
     daily = {"schedule": {"every": "1d"}}
     teams = with_jobs(redis, {"sales-a": daily | {"task": {"content": "date"}}, "hr-a": daily | rollout()})
@@ -196,6 +205,7 @@ def test_a_borrowed_machine_keeps_schedules_running_unless_they_need_an_own_one(
     assert "has not borrowed db1" in obstacles("sales", "db1")
 
 
+@pytest.mark.long
 def test_a_job_that_is_larger_than_the_quota_is_named(server: Server) -> None:
     apply(server.admin, "jobId: fin-w\nworkflow: {tasks: {a: {content: date, shards: 3}}}")
     for quota in (2, 3):
@@ -203,6 +213,7 @@ def test_a_job_that_is_larger_than_the_quota_is_named(server: Server) -> None:
         assert ("fin-w has 3 tasks" in str(notes)) == (quota == 2)
 
 
+@pytest.mark.long
 def test_a_gift_names_what_its_owner_and_its_guests_lose(redis: Redis) -> None:
     nightly = {"task": {"content": "date"}, "schedule": {"every": "1d"}}
     pinned = nightly | {"task": {"content": "date", "labels": {"dts.agent": "db1"}}}
@@ -219,6 +230,7 @@ def test_a_gift_names_what_its_owner_and_its_guests_lose(redis: Redis) -> None:
     ]
 
 
+@pytest.mark.long
 def test_an_older_process_keeps_the_first_project_out(server: Server) -> None:
     server.store.announce("manager old", STAGE_5_FEATURES - {PROJECTS}, [], 600)
     with pytest.raises(Refused, match=r"a project needs stage 5.*manager old\. Replace them\."):
@@ -263,6 +275,7 @@ def test_a_projects_admin_changes_its_receiver_and_nothing_else(server: Server) 
             change("billing")
 
 
+@pytest.mark.long
 def test_default_gets_quotas_only_beside_other_projects(server: Server) -> None:
     with pytest.raises(Refused, match="only project"):
         server.admin.set_project("default", max_running=1)
@@ -291,6 +304,7 @@ def test_only_an_empty_project_is_removed_and_its_successor_inherits_nothing(ser
         lead.projects()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("key", ["", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"])
 def test_a_note_names_the_webhooks_that_lose_the_signature(server: Server, key: str) -> None:
     receivers = {"billing-a": HOOK, "billing-chat": f"slack+{HOOK}", "dump": HOOK}
@@ -300,6 +314,7 @@ def test_a_note_names_the_webhooks_that_lose_the_signature(server: Server, key: 
     assert [note.partition(" will")[0] for note in notes] == (["the webhooks of billing-a"] if key else [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("fields", "lacks"),
     [
@@ -318,6 +333,7 @@ def test_a_schedule_is_stranded_by_the_rules_of_the_scheduler(redis: Redis, fiel
     assert not Adoption(store, "sales", ["db1"]).report()["obstacles"]
 
 
+@pytest.mark.long
 def test_the_default_quota_follows_the_servers_bound(server: Server) -> None:
     server.admin.add_project("billing")
     server.admin.add_project("shop", max_waiting=7)
@@ -327,6 +343,7 @@ def test_the_default_quota_follows_the_servers_bound(server: Server) -> None:
         assert [project.max_waiting for project in ProjectStore(store).all().values()] == [bound // 10, 7]
 
 
+@pytest.mark.long
 def test_deliveries_are_remembered_after_an_adoption_but_not_after_a_removal(server: Server) -> None:
     hooks, jobs = HookStore(server.store), ("billing-a", "billings")
     for name in jobs:
@@ -341,6 +358,7 @@ def test_deliveries_are_remembered_after_an_adoption_but_not_after_a_removal(ser
     assert jobs_with_invalid_deliveries(server.store, 0) == {"billings"}
 
 
+@pytest.mark.long
 def test_the_change_of_a_calendar_says_that_other_projects_use_it(server: Server) -> None:
     server.admin.add_project("billing")
     keeper, changed = server.member("operator", "default"), "calendarId: days\nholidays: [2040-01-02]"

@@ -12,6 +12,8 @@ from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.system.projects.conftest import Server, apply
 
+pytestmark = pytest.mark.long
+
 JOB = "shop-report"
 WORK = {
     "task": "task: {content: date}",

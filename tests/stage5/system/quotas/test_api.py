@@ -24,6 +24,8 @@ from tests.stage5.console.conftest import BOOT
 from tests.stage5.console.login import log_in
 from tests.stage5.projects import add_projects
 
+pytestmark = pytest.mark.long
+
 fleet = test_job_on_each.fleet
 
 
@@ -85,7 +87,6 @@ def test_one_team_cannot_take_all_places_for_streams(office: Nesting) -> None:
             assert [follow(who, streams) for who in ("shop", "shop", "root")] == [200, 503, 200]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("path", "live"), [("/api/v1/tasks", False), ("/tasks", False), ("/tasks", True)])
 def test_slow_requests_of_one_team_leave_workers_for_the_others(
     office: Nesting, monkeypatch: pytest.MonkeyPatch, path: str, *, live: bool
@@ -132,7 +133,6 @@ def test_a_request_that_waits_leaves_its_worker_to_its_team(office: Nesting) -> 
     assert shared.worker_slots._value == 2
 
 
-@pytest.mark.long
 def test_a_machine_is_added_to_a_run_only_if_the_quota_has_room(fleet: test_job_on_each.Fleet) -> None:
     fleet.backend.leases.release("web3", BOOT)
     run = fleet.release()

@@ -11,6 +11,8 @@ from stage2_zk.scheduler.ready_queue import ReadyQueue
 from tests.stage5.agents.ownership import conftest
 from tests.stage5.agents.ownership.conftest import Teams
 
+pytestmark = pytest.mark.long
+
 teams = conftest.teams
 
 

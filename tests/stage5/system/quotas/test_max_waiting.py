@@ -14,6 +14,8 @@ from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.system.quotas.conftest import Team
 
+pytestmark = pytest.mark.long
+
 
 def test_only_the_full_project_is_refused_and_a_repeated_request_is_not(team: Team) -> None:
     team.set_quotas(maxWaiting=2)

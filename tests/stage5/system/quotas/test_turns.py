@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.features.schedules.schedule import Schedule
@@ -11,6 +13,8 @@ from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.store import StepStore
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.system.quotas.conftest import Team
+
+pytestmark = pytest.mark.long
 
 TASK = {"content": "true"}
 

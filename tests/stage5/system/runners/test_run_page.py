@@ -10,6 +10,8 @@ from dts_client.status import exception_of
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from tests.stage5.system.runners.world import MARK, Visitor, World
 
+pytestmark = pytest.mark.long
+
 
 def text_of(visitor: Visitor, path: str) -> str:
     page = visitor.page(path)
@@ -36,7 +38,6 @@ def test_a_runner_does_not_get_the_exception_of_a_function(world: World, runner:
     assert MARK not in text_of(runner, f"/tasks/{task_id}")
 
 
-@pytest.mark.long
 def test_it_shows_what_has_changed_since_the_last_success(world: World, runner: Visitor) -> None:
     world.put("report", params={"who": {"type": "text"}}, task={"content": "./zebra-new"})
     task_id = world.start("report", who="<b>")
@@ -51,7 +52,6 @@ def test_it_shows_what_has_changed_since_the_last_success(world: World, runner: 
     assert "No success to compare with" in text_of(runner, f"/workflows/{world.start('report-all')}")
 
 
-@pytest.mark.long
 def test_it_names_the_approver_once_and_a_runner_sees_the_result_first(world: World, runner: Visitor) -> None:
     steps = {"count": {"content": "x", "returns": "json"}, "send": {"content": "x"}}
     world.put("report-sum", workflow={"tasks": steps}, approval={"role": "operator"})

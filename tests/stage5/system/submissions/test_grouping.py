@@ -37,6 +37,8 @@ from stage5_ops.system.submissions import grouping
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.projects import add_projects
 
+pytestmark = pytest.mark.long
+
 PATIENCE = 60
 OPERATOR = Caller("10.0.0.1", admin=False)
 

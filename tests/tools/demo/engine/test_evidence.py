@@ -22,6 +22,8 @@ from stage4_api.scenario import SCENARIO
 from tests.tools.demo.engine.conftest import SHARING_A_PROCESS
 from tests.tools.demo.engine.recording import RecordingAudience, player
 
+pytestmark = pytest.mark.long
+
 
 def _sees(*values: bool) -> Probe:
     """Return a probe that sees these values, and then always the last one."""
@@ -40,7 +42,6 @@ def test_what_is_true_too_briefly_too_late_or_unseen_does_not_count(inside: InPr
             player(inside, RecordingAudience()).play_beat(Beat("beat", *steps, look=()))
 
 
-@pytest.mark.long
 def test_a_held_task_runs_until_it_is_released(inside: InProcessWorld) -> None:
     beat = Beat(
         "held",
@@ -53,7 +54,6 @@ def test_a_held_task_runs_until_it_is_released(inside: InProcessWorld) -> None:
     assert [one.held for one in player(inside, RecordingAudience()).play_beat(beat)] == [True, True]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_task_still_runs_when_its_agent_is_stopped_after_a_pause(inside: InProcessWorld, scenario: Scenario) -> None:
@@ -76,7 +76,6 @@ def test_half_of_a_load_comes_after_the_fault() -> None:
     assert [getattr(step.act, "tasks", ()) for step in (before, after)] == [["t-1"], ["t-2", "t-3"]]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_stage_4_waits_for_an_api_that_finds_task_managers_late(monkeypatch: pytest.MonkeyPatch) -> None:

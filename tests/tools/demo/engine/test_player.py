@@ -15,6 +15,8 @@ from dts_tools.demo.probes.tasks import fields
 from dts_tools.lab.errors import NoSuchMember
 from tests.tools.demo.engine.recording import RecordingAudience, observer_of, player
 
+pytestmark = pytest.mark.long
+
 HELD = lease("agent-1", held=True)
 RAN = fields("hello", status="SUCCESS")
 
@@ -34,7 +36,6 @@ def test_acts_and_claims_are_played_in_order(inside: InProcessWorld) -> None:
     ]
 
 
-@pytest.mark.long
 def test_a_false_claim_reports_expected_and_actual_values_and_the_command(inside: InProcessWorld) -> None:
     listener = RecordingAudience()
     wrong = Claim("wrong", fields("hello", status="FAILED", exitCode="0"), within=1.0)
@@ -63,7 +64,6 @@ def test_a_gap_is_checked_only_after_enough_time(inside: InProcessWorld) -> None
     assert broken.value.outcome.expected is True
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     "vacuous",
     [lease("agent-1", held=False), queue_length(lambda keys: keys.tasks_queue, 0), fields("hello", status="")],
@@ -93,7 +93,6 @@ def test_a_step_that_stops_or_starts_something_is_private_automatically() -> Non
     assert not Beat("a", Do(Push("hello", "echo hi")), Claim("ran", RAN), look=()).private
 
 
-@pytest.mark.long
 def test_the_commands_of_a_killed_agent_end_with_it_and_run_again(inside: InProcessWorld) -> None:
     hang = Push("hang", "[ $TASK_ATTEMPT -gt 1 ] || exec sleep 600")
     run = Beat("run", Do(hang), Claim("runs", process("hang", 1, lives=True)), look=())
@@ -107,7 +106,6 @@ def test_the_commands_of_a_killed_agent_end_with_it_and_run_again(inside: InProc
     assert observer_of(inside).look().member("agent-1")
 
 
-@pytest.mark.long
 def test_what_people_break_before_a_fault_is_repaired(inside: InProcessWorld) -> None:
     class Impatient(RecordingAudience):
         def doing(self, command: str, *, hurts: bool) -> None:

@@ -21,6 +21,8 @@ from dts_tools.demo.projector.view import ProjectorView
 from dts_tools.lab.stages import StageSpec
 from tests.tools.demo.engine.recording import observer_of, player
 
+pytestmark = pytest.mark.long
+
 HELD = ["held", "held"]
 JSON = {"Content-Type": "application/json"}
 
@@ -58,7 +60,6 @@ def projector(inside: InProcessWorld, spec: StageSpec, scenario: Scenario) -> It
         yield Projector(view, address, keys)
 
 
-@pytest.mark.long
 def test_the_page_gets_every_claim_and_the_way_of_each_task(
     projector: Projector, inside: InProcessWorld, scenario: Scenario
 ) -> None:
@@ -96,7 +97,6 @@ def test_only_its_own_page_may_use_it(projector: Projector) -> None:
     assert projector.keys == [" "]
 
 
-@pytest.mark.long
 def test_a_recording_has_the_stops_of_a_lesson_but_no_folder_or_token(
     inside: InProcessWorld, spec: StageSpec, scenario: Scenario
 ) -> None:

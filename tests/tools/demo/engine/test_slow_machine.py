@@ -14,6 +14,8 @@ from dts_tools.demo.probes.members import registered
 from dts_tools.lab.fair_clock import FairClock
 from tests.tools.demo.engine.recording import observer_of
 
+pytestmark = pytest.mark.long
+
 EMPTY = RegistrySnapshot()
 ONE = RegistrySnapshot({"agent-1": {}})
 HAS_ONE = registered("agent", 1)

@@ -1,5 +1,7 @@
 """What the picture of a demo knows about the bus."""
 
+import pytest
+
 from dts_tools.demo.engine.actions import Push
 from dts_tools.demo.engine.snapshot import TopicSnapshot
 from dts_tools.demo.engine.worlds import IN_PROCESS, private_world
@@ -7,6 +9,8 @@ from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until
 from tests.tools.demo.engine.conftest import LONG_LEASES
 from tests.tools.demo.engine.recording import observer_of
+
+pytestmark = pytest.mark.long
 
 PATIENCE = 60.0
 

@@ -16,11 +16,12 @@ from dts_tools.lab.stages import SERVERS_ONLY, StageSpec
 from tests.tools.demo.engine.conftest import LONG_LEASES
 from tests.tools.demo.engine.recording import RecordingAudience, player
 
+pytestmark = pytest.mark.long
+
 HANG = Beat("hang", Do(Push("hang", "sleep 600")), Claim("runs", process("hang", 1, lives=True)), look=())
 
 
 # With other servers, the same code removes the cluster.
-@pytest.mark.long
 @pytest.mark.parametrize("profile", [IN_PROCESS, "embedded"], indirect=True)
 @pytest.mark.parametrize("victim", ["agent-1", "nobody"], ids=["killed at work", "an error at work"])
 def test_nothing_is_left_after_the_block(

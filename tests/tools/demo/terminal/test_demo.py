@@ -21,9 +21,10 @@ from tests.support.doc_shell import excerpts_on
 from tests.tools.demo.terminal.conftest import DTS, Dts
 from tests.tools.demo.terminal.screen import CONTROL, Screen
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.timed
-@pytest.mark.long
 def test_in_a_pipe_it_prints_what_the_readme_shows_and_leaves_nothing(dts: Dts) -> None:
     ended = dts("demo", "1", COLUMNS="100")
     assert ended.returncode == 0, ended.stdout + ended.stderr
@@ -55,7 +56,6 @@ def test_without_a_terminal_it_does_not_wait_for_keys(dts: Dts) -> None:
 
 
 @pytest.mark.needs("redis-cli")
-@pytest.mark.long
 @pytest.mark.timed
 def test_on_a_terminal_changes_and_working_commands_are_shown_any_key_continues_and_q_quits(dts: Dts) -> None:
     beats = _scenario().beats
@@ -84,7 +84,6 @@ def test_on_a_terminal_changes_and_working_commands_are_shown_any_key_continues_
     dts.leaves_nothing()
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_one_step_can_be_repeated_and_changes_by_others_are_undone(dts: Dts) -> None:
@@ -105,7 +104,6 @@ def test_an_unknown_step_is_refused(dts: Dts) -> None:
     assert "1 to 13" in ended.stderr
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
@@ -118,7 +116,6 @@ def test_repeated_ctrl_c_leaves_nothing(dts: Dts) -> None:
     dts.leaves_nothing()
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.exhaustive
 def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_leaves_nothing_if_killed(
@@ -132,7 +129,6 @@ def test_a_demo_uses_the_language_of_the_environment_ignores_other_settings_and_
     dts.leaves_nothing()
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_a_false_claim_stops_the_demo_and_shows_expected_and_actual_values(
     dts: Dts, monkeypatch: pytest.MonkeyPatch
@@ -156,7 +152,6 @@ def test_a_false_claim_stops_the_demo_and_shows_expected_and_actual_values(
     assert sorted(log.name for log in logs.iterdir() if log.read_text()) == ["agent-1.log", "redis.log"]
 
 
-@pytest.mark.long
 @pytest.mark.timed
 @pytest.mark.needs("redis-cli")
 @pytest.mark.exhaustive

@@ -14,6 +14,8 @@ from dts_tools.demo.engine.purposes import described_as, translated_purposes
 from dts_tools.demo.engine.wiring import diff_stages
 from dts_tools.lab.stages import StageSpec, load_stages, stage
 
+pytestmark = pytest.mark.long
+
 FIRST = '''
 """The first root."""
 from common.clock import SystemClock
@@ -133,7 +135,6 @@ def test_an_unknown_stage_is_answered_with_the_existing_ones(diff: Callable[...,
     assert "92 (made for a test)" in ended.output
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("number", [2, 3, 4, 5])
 def test_each_new_file_of_a_stage_is_described_in_chinese(number: int) -> None:
     known = list(load_stages().values())

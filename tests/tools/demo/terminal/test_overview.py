@@ -23,6 +23,8 @@ from dts_tools.demo.engine.texts import load
 from dts_tools.demo.terminal.drawing import dense_drawing
 from dts_tools.demo.terminal.overview import fit, overview
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(("language", "leads_next"), [("en", "leads next"), ("zh-CN", "下一任领导者")])
 @pytest.mark.parametrize("lines", [22, 33, 60])

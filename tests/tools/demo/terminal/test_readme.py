@@ -10,6 +10,8 @@ from dts_tools.demo.engine.texts import LANGUAGES
 from dts_tools.lab.stages import load_stages
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 STAGES = {spec.package: spec for spec in load_stages().values() if spec.scenario}
 FIRST_CELL = re.compile(r"^\| (`[^`]+`) \|", re.MULTILINE)
 

@@ -7,6 +7,8 @@ from rich.cells import cell_len
 
 from dts_tools.demo.terminal.shell_lines import continued
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     "command",

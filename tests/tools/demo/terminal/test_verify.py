@@ -23,11 +23,12 @@ from tests.conftest import OwnRedis
 from tests.tools.demo.terminal.conftest import Dts
 from tests.tools.demo.terminal.imposter import Imposter
 
+pytestmark = pytest.mark.long
+
 HARMLESS = 15
 """The number of claims that can be checked without a failure."""
 
 
-@pytest.mark.long
 def test_all_claims_are_true_on_a_running_stage_and_show_their_values(running: Dts) -> None:
     ended = running("verify", "1")
     assert ended.returncode == 0, ended.stdout + ended.stderr
@@ -42,7 +43,6 @@ def test_all_claims_are_true_on_a_running_stage_and_show_their_values(running: D
     )
 
 
-@pytest.mark.long
 def test_the_document_has_each_claim_with_its_values_and_what_was_left_behind(running: Dts) -> None:
     with _redis(running) as redis:
         redis.lpush("queue:tasks", '{"taskId":"mine","content":"echo hi"}')
@@ -64,7 +64,6 @@ def test_the_document_has_each_claim_with_its_values_and_what_was_left_behind(ru
     assert "HMGET task:verify-" in claim["command"]
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_false_claim_shows_both_values_and_the_others_are_still_checked(own_redis: OwnRedis, dts: Dts) -> None:
     server = own_redis()
@@ -75,7 +74,6 @@ def test_a_false_claim_shows_both_values_and_the_others_are_still_checked(own_re
     assert re.search(r"✗ The script added .*\n.*\n +expected  status=SUCCESS .*\n +actual  ", ended.stdout)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("as_json", [False, True])
 def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None:
     ended = dts("verify", "1", *(["--json"] if as_json else []))
@@ -87,7 +85,6 @@ def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None
         assert ended.stdout == ""
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(up: Dts, own_redis: OwnRedis) -> None:
     def refused(*options: str) -> "subprocess.CompletedProcess[str]":
@@ -110,7 +107,6 @@ def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(
     assert "Redis is away" in refused().stderr
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("number", ["3", "4"])
 @pytest.mark.exhaustive
 def test_verify_and_status_work_on_a_stage_of_another_size(dts: Dts, number: str) -> None:

@@ -20,6 +20,8 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import NoWaitClock
 
+pytestmark = pytest.mark.long
+
 Doctor = Callable[..., Result]
 
 

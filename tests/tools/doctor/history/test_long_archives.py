@@ -13,6 +13,8 @@ from dts_tools.doctor.history.archived import ArchivedTask
 from dts_tools.doctor.history.checker import CheckSettings, HistoryChecker
 from tests.tools.doctor.history.notation import DAWN, entry
 
+pytestmark = pytest.mark.long
+
 DAY = 86_400
 
 

@@ -9,6 +9,8 @@ from dts_tools.lab.servers.java import runtime
 from dts_tools.lab.servers.java.checks import check_java
 from dts_tools.lab.servers.java.jars import Jar, all_jars
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

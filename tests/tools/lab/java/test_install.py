@@ -19,6 +19,8 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.lab.java.repository import RemoteRepository, jar_of
 from tests.tools.lab.test_commands import COMMAND, run_dts
 
+pytestmark = pytest.mark.long
+
 CONTENTS = [bytes([number]) * (30_000 + number) for number in range(20)]
 JARS = [jar_of(content, f"jar{number}") for number, content in enumerate(CONTENTS)]
 
@@ -89,7 +91,6 @@ def test_an_error_stops_the_other_downloads_and_is_reported(remote: RemoteReposi
     assert there(folder) == sorted(jar.name for jar in JARS)
 
 
-@pytest.mark.long
 def test_two_installations_at_once_download_each_jar_once(remote: RemoteRepository, folder: Path) -> None:
     context = multiprocessing.get_context("spawn")
     processes = [context.Process(target=install, args=(JARS, folder, maven_of(remote))) for _ in range(3)]
@@ -127,7 +128,6 @@ def test_jars_are_stored_in_the_cache_directory(monkeypatch: pytest.MonkeyPatch)
     assert default_folder() == Path("/home/somebody/.cache/dts/jars")
 
 
-@pytest.mark.long
 def test_the_command_reports_its_result_or_the_error(tmp_path: Path, remote: RemoteRepository) -> None:
     settings = {"DTS_JARS": str(tmp_path / "jars"), "DTS_MAVEN_URL": remote.url, "HOME": str(tmp_path)}
     failed = run_dts(tmp_path, "infra", "install", **settings)
@@ -146,7 +146,6 @@ def test_the_command_reports_its_result_or_the_error(tmp_path: Path, remote: Rem
     )
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("sign", [signal.SIGINT, signal.SIGKILL])
 def test_a_killed_installation_leaves_no_incomplete_jars(tmp_path: Path, sign: signal.Signals) -> None:
     largest = max(all_jars(), key=lambda jar: jar.size)

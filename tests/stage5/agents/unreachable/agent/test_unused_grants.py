@@ -16,6 +16,8 @@ from stage5_ops.agents.unreachable.agent.unused_grants import PATIENCE, UnusedGr
 from tests.stage2.conftest import EPOCH
 from tests.stage5.agents.unreachable.waiting import Outage
 
+pytestmark = pytest.mark.long
+
 
 class Agent:
     """The inbox of db1, with the order for one `wait` attempt."""

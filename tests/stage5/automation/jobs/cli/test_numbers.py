@@ -2,10 +2,14 @@
 
 import json
 
+import pytest
+
 from common.service.client import Client
 from dts_tools.output.exit_codes import ExitCode
 from tests.stage5.automation.jobs.cli.test_client import DAY
 from tests.tools.cli.conftest import Dts
+
+pytestmark = pytest.mark.long
 
 
 def test_a_task_and_a_workflow_are_shown_cancelled_and_retried_alike(dts: Dts, client: Client) -> None:

@@ -2,10 +2,14 @@
 
 import json
 
+import pytest
+
 from common.service.client import Client
 from tests.stage5.automation.jobs.cli.test_retry_checks import TASK, backfill, end, put_job
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
+
+pytestmark = pytest.mark.long
 
 
 def test_it_lists_open_work_and_starts_it_with_yes(dts: Dts, client: Client, agent: FakeAgent) -> None:

@@ -11,6 +11,8 @@ from common.service.client import Client
 from dts_tools.output.exit_codes import ExitCode
 from tests.client.backend import ApiBackend
 
+pytestmark = pytest.mark.long
+
 HEAVY = {
     *("pydantic", "pydantic_core", "redis", "rich", "psutil", "structlog", "asyncio", "yaml", "flask", "cryptography"),
     "urllib3",
@@ -54,7 +56,6 @@ def run(url: str, home: Path, line: str, program: str = PROGRAM, **settings: str
         "run report -p day=today -p top=3 --json",
     ],
 )
-@pytest.mark.long
 def test_a_command_that_only_asks_the_api_loads_no_heavy_library(
     line: str, backend: ApiBackend, client: Client, tmp_path: Path
 ) -> None:

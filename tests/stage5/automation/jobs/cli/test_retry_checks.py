@@ -13,6 +13,8 @@ from dts_client.errors import MistakeWarning
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
+pytestmark = pytest.mark.long
+
 TASK = {"content": "./pay", "onAgentLost": "requeue"}
 SHAPES = pytest.mark.parametrize(
     "shape", [{"task": TASK}, {"workflow": {"tasks": {"pay": TASK}}}], ids=["task", "steps"]

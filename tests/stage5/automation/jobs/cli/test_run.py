@@ -16,6 +16,8 @@ from tests.stage5.automation.jobs.cli.test_client import lose_answers
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
+pytestmark = pytest.mark.long
+
 RUN = ("run", "report", "-p", "day=2027-01-03")
 
 
@@ -111,7 +113,6 @@ def test_a_failed_workflow_names_the_task_that_failed(dts: Dts, agent: FakeAgent
     assert json.loads(dts("run", "release", "--wait", "--json").stdout)["status"] == "FAILED"
 
 
-@pytest.mark.long
 def test_the_advice_after_lost_answers_starts_no_second_run(dts: Dts, client: Client) -> None:
     with pytest.MonkeyPatch.context() as patch:
         lose_answers(patch, "POST", 100)

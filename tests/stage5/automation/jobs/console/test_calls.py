@@ -24,6 +24,8 @@ from tests.stage5.automation.jobs.console.test_filled_form import EDIT, sent_by
 from tests.stage5.automation.jobs.console.test_starting_points import save
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 URL = "https://billing.invalid/settle"
 CONVERT = f"{EDIT}?convert=1"
 CONVERTED = {"http": {"url": URL, "method": "POST"}}

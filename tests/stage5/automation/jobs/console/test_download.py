@@ -12,6 +12,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_search import NOTIFY
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 
+pytestmark = pytest.mark.long
+
 DUMP = {
     "title": "每日对账",
     "params": {"day": {"type": "date", "default": "yesterday"}, "code": {"default": "007"}},

@@ -12,6 +12,8 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
+pytestmark = pytest.mark.long
+
 HOOK = {"url": "https://example.org/hook/s3cret-path", "headers": {"Authorization": "s3cret-header"}}
 
 

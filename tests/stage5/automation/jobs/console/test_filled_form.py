@@ -14,6 +14,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, put
 from tests.stage5.automation.jobs.console.test_editor import HOOK, stored, text_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 EDIT = "/jobs/one/edit"
 TASK = {"content": "true"}
 RULES = {

@@ -11,6 +11,8 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import RELEASE, REPORT, play, put, start
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 
+pytestmark = pytest.mark.long
+
 FILLED = {"param-day": "2027-01-03", "param-region": "us", "param-rows": "7", "param-note": "by hand"}
 HTML = '"><script>alert(1)</script></textarea>'
 

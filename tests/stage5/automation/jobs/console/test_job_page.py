@@ -12,6 +12,8 @@ from stage5_ops.automation.jobs.store import JobStore
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, put
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 
+pytestmark = pytest.mark.long
+
 NIGHTLY = {"cron": "30 2 * * *", "timezone": "Asia/Shanghai"}
 SCHEDULED = PLAIN | {"schedule": NIGHTLY}
 FIRST = "/jobs/tidy/definition?revision=1"

@@ -11,6 +11,8 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, REPORT, play, put
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
+pytestmark = pytest.mark.long
+
 
 def listed(page: str) -> list[str]:
     return re.findall(r'<tr data-key="([^"]+)"', page)
@@ -63,7 +65,6 @@ def test_a_viewer_sees_the_jobs_and_can_change_nothing(
     assert (StoreJobs.on(backend.service).job("tidy") or {})["runs"] == []
 
 
-@pytest.mark.long
 def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     guarded: ConsoleApp, backend: ConsoleBackend
 ) -> None:

@@ -11,6 +11,8 @@ from tests.stage5.automation.jobs.references.test_agents import HOSTS, enroll
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 
+pytestmark = pytest.mark.long
+
 PARAMS = {
     "hosts": HOSTS | {"title": "Web <servers>"},
     "canary": {"type": "agent", "labels": {"role": "web"}, "optional": True},
@@ -39,7 +41,6 @@ def test_only_allowed_machines_are_offered_and_accepted(browser: Browser, backen
     assert params_of_runs(backend) == [{"hosts": ["web1", "web3"], **OTHERS}]
 
 
-@pytest.mark.long
 def test_all_machines_but_one_are_ticked(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> None:
     page = Page(chrome, make_api())
     page.open("/jobs/report")

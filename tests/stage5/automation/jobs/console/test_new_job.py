@@ -10,6 +10,8 @@ from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, 
 from tests.stage5.automation.jobs.console.test_editor import findings, stored, text_of
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 FORM = {"name": "backup", "command": "true", "time": "14:05", "weekday": "0", "monthday": "15", "every": "15m"}
 TASK = {"content": "true"}
 URL = "https://example.org/hook"
@@ -20,7 +22,6 @@ def _stage_5(backend: ConsoleBackend) -> None:
     allow_jobs(backend)
 
 
-@pytest.mark.long
 def test_each_option_is_stored_and_hidden_fields_are_not(browser: Browser, backend: ConsoleBackend) -> None:
     cases: list[tuple[dict[str, str], dict[str, Any]]] = [
         ({"machine-a": "on"}, {"task": TASK, "schedule": None}),
@@ -55,7 +56,6 @@ def test_the_receivers_of_a_scheduled_job_also_get_missed_times(browser: Browser
     assert all(word in notify for word in (URL, "failed", "missed", "succeeded"))
 
 
-@pytest.mark.long
 def test_an_error_is_shown_at_its_field(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN)
     for section, fields in (

@@ -15,6 +15,8 @@ from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 from tests.stage5.console.sample_schedules import failed, run_for
 
+pytestmark = pytest.mark.long
+
 ALL = ["audit", "backup", "line", "pause"]
 
 

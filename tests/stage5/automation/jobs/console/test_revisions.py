@@ -1,11 +1,15 @@
 """Pages show the commit of a revision, and say when a retry would run an older one."""
 
+import pytest
+
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 from tests.stage5.console.conftest import Browser, ConsoleBackend
+
+pytestmark = pytest.mark.long
 
 
 def test_only_a_failed_run_of_an_older_revision_has_the_note(browser: Browser, backend: ConsoleBackend) -> None:

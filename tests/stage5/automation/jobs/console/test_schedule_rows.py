@@ -13,6 +13,8 @@ from stage5_ops.console.cron_words import cron_words
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, play, put
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 LINE = Schedule.of({"cron": "30 2 * * *", "task": {"content": "echo <b>", "labels": {"dts.agent": "db1"}}})
 
 

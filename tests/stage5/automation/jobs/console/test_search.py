@@ -1,10 +1,14 @@
 """The search in the list of jobs covers whole definitions, as far as its user may read them."""
 
+import pytest
+
 from common.features.schedules.schedule import Schedule
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.automation.jobs.console.sample_jobs import put
 from tests.stage5.automation.jobs.console.test_list import listed
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
+
+pytestmark = pytest.mark.long
 
 NOTIFY = {"url": "https://chat.example.com/room-7", "headers": {"X-Key": "sesame"}}
 

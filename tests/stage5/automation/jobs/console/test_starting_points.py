@@ -14,6 +14,8 @@ from tests.stage5.automation.jobs.console.test_editor import HOOK, findings, sto
 from tests.stage5.automation.jobs.console.test_filled_form import sent_by
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
+pytestmark = pytest.mark.long
+
 TIMES = {"cron": "0 9 * * 1", "timezone": "Asia/Shanghai", "overlap": "queue"}
 
 

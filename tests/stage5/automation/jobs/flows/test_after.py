@@ -25,6 +25,7 @@ def has_step(job: str) -> dict[str, Any]:
     return {"workflow": {"tasks": {"step": {"job": job}}}}
 
 
+@pytest.mark.long
 def test_each_follower_starts_once_at_the_first_end_that_matches(office: Nesting) -> None:
     office.flow("load", {"a": {}, "b": {"needs": ["a"]}})
     for when in ("success", "failure", "always"):
@@ -63,6 +64,7 @@ def test_earlier_runs_steps_and_child_runs_start_no_follower(office: Nesting) ->
     assert office.runs_of("one") == office.runs_of("two") == []
 
 
+@pytest.mark.long
 def test_a_follower_gets_parameters_and_results_once_although_two_managers_start_it(
     office: Nesting, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -118,6 +120,7 @@ def test_values_of_an_untrusted_run_reach_no_protected_job(office: Nesting) -> N
     assert office.trusted(*office.runs_of("release"))
 
 
+@pytest.mark.long
 def test_protection_reaches_through_after_and_steps(office: Nesting) -> None:
     office.put("ann", "jobs/part", task=PLAIN)
     office.put("ann", "jobs/load", **has_step("part"))
@@ -150,6 +153,7 @@ def test_nobody_approves_what_they_have_caused_through_followers_and_child_runs(
     office.post("bob", f"tasks/{inner}/approve")
 
 
+@pytest.mark.long
 def test_wrong_references_are_refused_when_either_job_is_stored(office: Nesting) -> None:
     office.flow("load", {"a": RETURNS, "mute": {}}, params={"n": {"type": "integer"}})
     for params, error in (

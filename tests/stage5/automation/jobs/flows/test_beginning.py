@@ -15,6 +15,8 @@ from tests.stage5.automation.jobs.flows.test_retried_rollouts import warnings
 from tests.stage5.automation.jobs.flows.test_rollbacks import UNDO, play
 from tests.stage5.automation.jobs.flows.test_run_order import put_ordered
 
+pytestmark = pytest.mark.long
+
 DEPLOY: dict[str, Any] = {"onEach": True, "labels": {"role": "web"}}
 
 

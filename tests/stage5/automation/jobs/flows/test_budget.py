@@ -13,6 +13,8 @@ from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, Nesting
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, set_limits
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 THOUSAND = [str(number) for number in range(1000)]
 LIST = {"type": "list"}
@@ -36,7 +38,6 @@ def test_twenty_jobs_that_each_name_the_next_twice_are_refused(flows: Flows) -> 
         flows.run(flows.put_doubling_jobs(20))
 
 
-@pytest.mark.long
 def test_the_count_ends_although_each_child_run_has_other_values(flows: Flows) -> None:
     params = {f"p{level}": {"default": "x"} for level in range(30)}
     flows.put_flow("j30", {"a": {}}, **params)
@@ -79,7 +80,6 @@ def test_steps_that_may_be_skipped_do_not_count_at_the_start(flows: Flows) -> No
     assert flows.store.workflow_status("w") is Status.SUCCESS
 
 
-@pytest.mark.long
 def test_each_way_of_starting_refuses_a_run_that_is_too_large(office: Nesting) -> None:
     office.put("root", "jobs/first", task=PLAIN)
     office.flow("large", {"each": {"forEach": THOUSAND[:5]}}, after={"job": "first"})

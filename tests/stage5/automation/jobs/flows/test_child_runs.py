@@ -23,6 +23,7 @@ def submit(office: Nesting, who: str = "root", **tasks: Any) -> None:
     office.post(who, "workflows", workflowId="w", tasks=tasks or {"go": {"job": "inner"}})
 
 
+@pytest.mark.long
 def test_values_pass_into_a_child_run_and_out_of_it(office: Nesting) -> None:
     office.flow("inner", {"a": RETURNS, "b": {}}, params=TAG)
     submit(office, **LATE, last=PLAIN | {"params": {"n": {"task": "go", "at": "/a/n"}}})
@@ -93,6 +94,7 @@ def test_a_task_of_a_child_run_can_be_retried_while_the_step_waits(office: Nesti
     assert office.now("w.go")["status"] == "SUCCESS"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("meanwhile", "status", "attempt"), [("retry", "FAILED", 2), ("cancel", "CANCELLED", 1)])
 def test_a_slow_manager_retries_no_child_run(
     office: Nesting, monkeypatch: Any, meanwhile: str, status: str, attempt: int
@@ -155,6 +157,7 @@ def test_steps_that_fill_the_queue_leave_room_for_their_child_runs(office: Nesti
     assert office.now("w.go")["status"] == "SUCCESS"
 
 
+@pytest.mark.long
 def test_a_cancelled_step_ends_after_the_clean_up_of_its_child_run(office: Nesting) -> None:
     office.flow("inner", {"a": {}, "clean": {"needs": ["a"], "when": "always"}})
     submit(office)
@@ -167,6 +170,7 @@ def test_a_cancelled_step_ends_after_the_clean_up_of_its_child_run(office: Nesti
     assert office.now("w.go")["status"] == "CANCELLED"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("meanwhile", "runs"), [("start", 1), ("cancel", 0)])
 def test_a_slow_manager_starts_no_child_run(office: Nesting, monkeypatch: Any, meanwhile: str, runs: int) -> None:
     office.flow("inner", {"a": {}})
@@ -215,6 +219,7 @@ def test_a_child_run_has_the_time_and_the_people_of_a_backfill(office: Nesting) 
     assert "another person" in office.refused("bob", "POST", f"tasks/{child}/approve")
 
 
+@pytest.mark.long
 def test_an_operators_value_does_not_enter_a_protected_child_run(office: Nesting) -> None:
     office.flow("inner", {"a": {"job": "ship"}}, params=TAG)
     submit(office, "ann", **LATE)

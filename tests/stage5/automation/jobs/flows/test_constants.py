@@ -1,6 +1,10 @@
 """Constants reach a command in the same way as the values of other steps."""
 
+import pytest
+
 from tests.stage5.automation.jobs.flows.stepped import Flows
+
+pytestmark = pytest.mark.long
 
 
 def test_a_constant_list_is_also_a_file(flows: Flows) -> None:

@@ -20,6 +20,8 @@ from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
+pytestmark = pytest.mark.long
+
 LIST = ["a", "b", "c", "d", "e"]
 ITEMS = [f"w.check.{number}" for number in range(5)]
 At = Callable[[str, Callable[[], object]], None]

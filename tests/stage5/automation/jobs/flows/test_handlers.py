@@ -11,6 +11,8 @@ from tests.stage5.automation.jobs.flows.test_rollbacks import play
 from tests.stage5.automation.jobs.flows.test_run_order import put_ordered
 from tests.support.store_clock import next_millisecond
 
+pytestmark = pytest.mark.long
+
 EACH: dict[str, Any] = {"onEach": ["web1", "web2"]}
 ASKS, BACK = {"approval": True}, {"needs": "go", "when": "failure"}
 CANARY = {"labels": {"dts.agent": "web1"}}

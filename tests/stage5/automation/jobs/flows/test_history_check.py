@@ -11,6 +11,8 @@ from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows, workflow
 from tests.tools.doctor.history.notation import DONE, FAILED, RUN, SUBMIT, task, violations_of
 
+pytestmark = pytest.mark.long
+
 BEGUN = (SUBMIT, "0 judge PENDING PENDING 0", *RUN)
 BROKE = "5 report RUNNING FAILED 1"
 JUDGED, OPENED, FLAGGED = BEGUN[1], "0 resolve PENDING PENDING 1 opened=1", "3 cancel PENDING PENDING 1"
@@ -169,7 +171,6 @@ def test_a_run_that_stops_and_is_cancelled_and_retried_violates_nothing(flows: F
     assert violations(flows) == []
 
 
-@pytest.mark.long
 def test_wrong_items_and_values_are_found(flows: Flows) -> None:
     run = start(flows)
     flows.finish_all(7)

@@ -23,6 +23,8 @@ from tests.stage5.console.conftest import BOOT
 from tests.stage5.system.problems.finding.conftest import Watched
 from tests.stage5.system.problems.finding.test_stalls import later
 
+pytestmark = pytest.mark.long
+
 SMALL = {"a": {"params": {"sizes": [1]}}}
 """A workflow whose step needs one turn of a task-manager."""
 
@@ -79,7 +81,6 @@ def test_a_large_run_pauses_while_other_work_is_active(flows: Flows) -> None:
     assert flows.count() > count
 
 
-@pytest.mark.long
 def test_the_backlog_of_the_archive_waits_for_a_large_cancel(flows: Flows, local_archive: Archive) -> None:
     mover = Mover(flows.store, local_archive, "m1")
     mover.settle()
@@ -103,7 +104,6 @@ def test_a_long_queue_of_steps_that_moves_is_no_problem(flows: Flows) -> None:
     assert system.only("steps-stuck")
 
 
-@pytest.mark.long
 def test_large_runs_take_turns_with_other_tasks_for_slots(flows: Flows) -> None:
     for run in ("first", "second"):
         flows.submit({"each": items(1001, atOnce=20)}, run)
@@ -119,7 +119,6 @@ def test_large_runs_take_turns_with_other_tasks_for_slots(flows: Flows) -> None:
     assert [task.task_id for task in flows.store.ready_tasks(2)] == ["a", "b"]
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_waiting_tasks_of_a_large_run_are_checked_less_often(flows: Flows) -> None:
     steps: Any = {"a": {}, "b": {"needs": ["a"], "shards": 900}}
@@ -134,7 +133,6 @@ def test_the_waiting_tasks_of_a_large_run_are_checked_less_often(flows: Flows) -
     assert {str(task_id).partition(".")[0] for task_id in soon} == {"small"}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     "shape",
     [
@@ -157,7 +155,6 @@ def test_a_run_leaves_room_in_the_queue_and_still_ends(flows: Flows, shape: str)
 
 
 @pytest.mark.parametrize("shape", ["doubling", "items in items"])
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_a_cancelled_run_does_not_grow_and_a_retry_completes_it(flows: Flows, shape: str) -> None:
     flows.put_flow("inner", {"each": items(3)}, part={})
@@ -200,7 +197,6 @@ def test_a_clean_up_inside_a_cancelled_run_creates_its_items_and_child_runs(flow
     assert (flows.store.workflow_status("w"), violations(flows)) == (Status.CANCELLED, [])
 
 
-@pytest.mark.long
 def test_many_items_are_cancelled_in_batches_and_none_starts_meanwhile(flows: Flows) -> None:
     flows.submit({"each": items(350, atOnce=250)})
     running = [flows.backend.run(task_id) for task_id in flows.ready()[::80]]
@@ -233,7 +229,6 @@ def commands_of_promotes(flows: Flows) -> list[int]:
     return list(counts.values())
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("same_needs", [True, False])
 @pytest.mark.exhaustive
 def test_no_script_is_long_when_many_tasks_need_many(flows: Flows, same_needs: bool) -> None:
@@ -249,7 +244,6 @@ def test_no_script_is_long_when_many_tasks_need_many(flows: Flows, same_needs: b
     assert flows.redis.keys("*:needed") == []
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_one_turn_cancels_many_small_child_runs(flows: Flows) -> None:
     flows.submit({"go": {"job": flows.put_doubling_jobs(5)}})

@@ -72,6 +72,7 @@ def warned_of(flows: Flows, run: str) -> list[str]:
     return [warning.message.partition(f"`dts retry {run} --machine ")[2][:-1] for warning in warnings]
 
 
+@pytest.mark.long
 def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) -> None:
     run = released(flows)
     flows.put_flow("release", {"other": {}})
@@ -90,6 +91,7 @@ def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) ->
     assert flows.store.workflow_status(run) is Status.SUCCESS
 
 
+@pytest.mark.long
 def test_a_failure_rolls_back_only_that_machine_and_starts_no_follower(flows: Flows) -> None:
     flows.put_flow("release", RELEASE)
     for when in ("success", "failure"):
@@ -111,6 +113,7 @@ def test_a_failure_rolls_back_only_that_machine_and_starts_no_follower(flows: Fl
     assert not flows.violations()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("job", [{"workflow": workflow({"a": {}})}, {"task": {"content": "./a"}}], ids=["flow", "task"])
 def test_a_named_job_keeps_its_revision(flows: Flows, job: dict[str, Any]) -> None:
     flows.put_job({"jobId": "machine", **job})
@@ -124,6 +127,7 @@ def test_a_named_job_keeps_its_revision(flows: Flows, job: dict[str, Any]) -> No
     assert not flows.violations()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("asker", "approver"), [(ANN, BOB), (BOB, ANN)])
 @pytest.mark.parametrize("more", [{}, {"needs": ["build"], "atOnce": 1}, {"job": "machine"}], ids=str)
 def test_the_other_person_approves_again(flows: Flows, asker: str, approver: str, more: dict[str, Any]) -> None:
@@ -149,6 +153,7 @@ def approve_all(flows: Flows) -> None:
         flows.finish_all("1.4")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("asker", "approver"), [(ANN, BOB), (BOB, ANN)])
 @pytest.mark.parametrize("gate", [{"approval": {}}, {"approval": {}, "shards": 2}, {"job": "ask"}], ids=str)
 def test_a_gate_asks_once_and_again_after_a_rejection(flows: Flows, asker: str, approver: str, gate: Any) -> None:
@@ -170,6 +175,7 @@ def test_a_gate_asks_once_and_again_after_a_rejection(flows: Flows, asker: str, 
     assert not flows.violations()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("more", [{}, {"approval": {}}, {"job": "machine"}], ids=str)
 def test_the_strictest_gate_counts_but_only_for_steps_behind_it(flows: Flows, more: dict[str, Any]) -> None:
     flows.put_flow("machine", {"a": {}})
@@ -186,6 +192,7 @@ def test_the_strictest_gate_counts_but_only_for_steps_behind_it(flows: Flows, mo
     assert not flows.violations()
 
 
+@pytest.mark.long
 def test_refusals_name_their_reason(flows: Flows) -> None:
     run = start(flows)
     with pytest.raises(InvalidWorkflow, match="has not ended"):
@@ -199,6 +206,7 @@ def test_refusals_name_their_reason(flows: Flows) -> None:
     assert not flows.ready()
 
 
+@pytest.mark.long
 def test_a_child_run_neither_offers_nor_takes_a_machine(flows: Flows) -> None:
     flows.put_flow("inner", {"deploy": WEB})
     run = released(flows, {"all": {"job": "inner"}})
@@ -209,6 +217,7 @@ def test_a_child_run_neither_offers_nor_takes_a_machine(flows: Flows) -> None:
         add(flows, str(flows.redis.hget(f"task:{run}.all", "child")))
 
 
+@pytest.mark.long
 def test_a_child_run_that_could_not_start_leaves_the_run_successful(flows: Flows) -> None:
     flows.put_flow("machine", {"a": {}})
     run = released(flows, {"deploy": WEB | {"job": "machine"}})
@@ -219,6 +228,7 @@ def test_a_child_run_that_could_not_start_leaves_the_run_successful(flows: Flows
     assert flows.store.workflow_status(run) is Status.SUCCESS
 
 
+@pytest.mark.long
 def test_a_machine_that_has_a_newer_release_does_not_get_the_older_one(flows: Flows) -> None:
     old, new = released(flows), released(flows)
     add(flows, new)
@@ -227,12 +237,14 @@ def test_a_machine_that_has_a_newer_release_does_not_get_the_older_one(flows: Fl
         add(flows, old)
 
 
+@pytest.mark.long
 def test_a_newer_success_is_named(flows: Flows) -> None:
     old, new = released(flows), released(flows)
     assert "release#2 has succeeded" in add(flows, old)["warnings"][0]
     assert not add(flows, new)["warnings"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("stubs_leave", [False, True])
 def test_the_run_comes_back_from_the_archive(flows: Flows, local_archive: Archive, stubs_leave: bool) -> None:
     run = released(flows)

@@ -20,6 +20,8 @@ from tests.stage5.console.conftest import BOOT
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 BUILD: dict[str, Any] = {"type": "CALL", "content": "shop:build"}
 TAG, CHANGED = {"task": "build", "at": "/tag"}, {"task": "build", "at": "/changed"}
 

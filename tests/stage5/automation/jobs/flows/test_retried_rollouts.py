@@ -14,6 +14,8 @@ from dts_tools.cli.connection import Connection
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 from tests.stage5.automation.jobs.flows.test_rollbacks import DEPLOY, MACHINES, UNDO, play, retry
 
+pytestmark = pytest.mark.long
+
 CHECKED: dict[str, Any] = {"check": {}, "undo": {"needs": "check", "when": "failure"}}
 INSTALL = {"install": {}, **CHECKED, "check": {"needs": "install"}}
 PLAIN = {"onEach": MACHINES, "when": "failure", "needs": "deploy"}

@@ -9,6 +9,8 @@ from common.domain.status import Answer
 from dts_tools.cli.workflows import print_agents
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
 
+pytestmark = pytest.mark.long
+
 MACHINES = ["web3", "web1", "web2"]
 DEPLOY = {"onEach": MACHINES, "atOnce": 1, "stopAfter": 1}
 WAVES = {"atOnce": [1, 2], "stopAfter": None}
@@ -50,7 +52,6 @@ def test_each_retry_redoes_the_machines_that_were_rolled_back(flows: Flows, turn
     assert flows.store.workflow_status("w") == "SUCCESS"
 
 
-@pytest.mark.long
 def test_child_runs_begin_at_their_first_step_after_a_rollback(flows: Flows) -> None:
     flows.put_flow("two", {"a": {}, "b": {"needs": "a"}})
     flows.submit({"deploy": DEPLOY | {"job": "two", "atOnce": [1, 2]}, "undo": UNDO | {"job": "two"}})

@@ -1,6 +1,10 @@
 """Rollouts whose tasks get values from other steps."""
 
+import pytest
+
 from tests.stage5.automation.jobs.flows.stepped import BOB, Flows, workflow
+
+pytestmark = pytest.mark.long
 
 STEP = {"shards": 3, "atOnce": 1, "stopAfter": 1, "params": {"tag": {"task": "build", "at": "/tag"}}}
 

@@ -20,6 +20,8 @@ from tests.stage5.automation.jobs.flows.test_retried_rollouts import warnings
 from tests.stage5.automation.jobs.flows.test_rollbacks import UNDO, play
 from tests.support.store_clock import next_millisecond
 
+pytestmark = pytest.mark.long
+
 DEPLOY: dict[str, Any] = {"onEach": ["web1", "web2"], "atOnce": 1, "stopAfter": 1}
 RELEASE: dict[str, Any] = {"build": {}, "deploy": DEPLOY | {"needs": "build"}, "undo": UNDO}
 NO_CWD = failure(Reason.SPAWN_ERROR, "cwd: it does not exist")

@@ -28,6 +28,8 @@ from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
 from tests.stage5.console.conftest import BOOT
 from tests.support.store_invariants import snapshot
 
+pytestmark = pytest.mark.long
+
 LARGE = "needle é" + "x" * 600_000
 MAKE = {"returns": "json"}
 USE = {"params": {"data": {"task": "make"}, "small": 1}}
@@ -167,7 +169,6 @@ def test_other_work_does_not_wait_for_all_tasks_with_a_large_value(flows: Flows)
     assert "x-later" in [task.task_id for task in flows.store.ready_tasks(2)]
 
 
-@pytest.mark.long
 def test_a_large_script_for_many_shards_is_refused_before_it_reaches_redis(flows: Flows) -> None:
     with pytest.raises(InvalidWorkflow, match="more than 256 MiB"):
         flows.submit({"use": {"content": LARGE, "shards": 900}})
@@ -194,7 +195,6 @@ def test_a_value_is_not_sent_to_redis_again_in_each_turn(flows: Flows, many: Any
     assert put.call_count == 1 + ("forEach" in many)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("used", [False, True])
 @pytest.mark.parametrize(("steps", "items"), [("a", [1, 2]), ("ab", [1])])
 def test_large_values_of_child_runs_fail_only_a_run_that_uses_them(

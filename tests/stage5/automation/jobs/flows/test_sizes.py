@@ -1,10 +1,14 @@
 """Large values and long lists don't make single requests large."""
 
+import pytest
+
 from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
 from common.store.assign import Assignment
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined
 from tests.stage5.automation.jobs.flows.stepped import Flows
+
+pytestmark = pytest.mark.long
 
 
 def assigned_shards(flows: Flows, value: str) -> tuple[Joined, list[Attempt]]:

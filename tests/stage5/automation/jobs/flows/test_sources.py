@@ -17,6 +17,8 @@ from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, Nesting
 
+pytestmark = pytest.mark.long
+
 office = nesting.office
 KINDS = ("text", "integer", "number", "date", "choice", "boolean")
 REFUSED = "refused"
@@ -81,7 +83,6 @@ def violations(office: Nesting) -> list[str]:
     return [found.seen for outcome in report.outcomes for found in outcome.violations]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", range(5))
 def test_all_sources_agree_on_random_values(office: Nesting, seed: int) -> None:
     random = Random(seed)
@@ -101,7 +102,6 @@ def test_all_sources_agree_on_random_values(office: Nesting, seed: int) -> None:
     assert violations(office) == []
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "value"), [("integer", "010"), ("integer", "1.000"), ("number", "1,5"), ("boolean", 1), ("text", -1)]
 )

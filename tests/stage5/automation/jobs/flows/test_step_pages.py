@@ -8,6 +8,8 @@ from common.features.workflows import samples as workflow_samples
 from common.store.tasks import TaskStore
 from tests.stage5.automation.jobs.flows.stepped import Flows
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("in_redis", [True, False])
 def test_a_sample_gives_the_answers_of_all_items(flows: Flows, monkeypatch: pytest.MonkeyPatch, in_redis: bool) -> None:

@@ -9,6 +9,8 @@ import pytest
 from tests.stage5.access.trust.office import HOURLY, KEY, SHIP, Office
 from tests.stage5.automation.jobs.flows.stepped import BOB, Flows, workflow
 
+pytestmark = pytest.mark.long
+
 BUILD: dict[str, Any] = {"content": "./build", "returns": "json"}
 BUILT = {"task": "build"}
 TEXT = {"tag": {"type": "text"}}

@@ -2,10 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from common.domain.status import Status
 from stage5_ops.console.translation import in_language
 from tests.stage5.automation.jobs.flows.nesting import RETURNS
 from tests.stage5.automation.jobs.flows.stepped import Flows
+
+pytestmark = pytest.mark.long
 
 
 def statuses(flows: Flows, *pairs: tuple[Any, Any]) -> set[Status]:

@@ -17,6 +17,8 @@ from stage5_ops.history.artifacts.services import LostUploadScan
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows
 
+pytestmark = pytest.mark.long
+
 NEVER = RETURNS | {"onlyIf": False}
 
 

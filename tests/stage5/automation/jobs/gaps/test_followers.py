@@ -40,6 +40,7 @@ def doctor(office: Nesting) -> str:
     return str(list(checks(office.store, Settings())))
 
 
+@pytest.mark.long
 def test_a_follower_of_a_skipped_step_is_skipped_or_gets_the_default(office: Nesting) -> None:
     clean_up = {"when": "always", "params": {"x": {"task": "a"}}}
     office.flow("load", {"a": RETURNS | {"onlyIf": False}, "b": RETURNS, "c": clean_up})
@@ -59,6 +60,7 @@ def test_a_follower_of_a_skipped_step_is_skipped_or_gets_the_default(office: Nes
     assert office.get("jobs/load/runs")["runs"][0]["warnings"][0]["kind"] == "clean-up-skipped"
 
 
+@pytest.mark.long
 def test_a_follower_of_failed_items_starts_once_it_has_a_default(office: Nesting) -> None:
     office.flow("load", {"a": RETURNS | {"forEach": [1, 2]}})
     follow(office, "report", {"task": "a"}, type="list")
@@ -71,6 +73,7 @@ def test_a_follower_of_failed_items_starts_once_it_has_a_default(office: Nesting
     assert tags(office, "report") == [["none", "v1"]]
 
 
+@pytest.mark.long
 def test_the_archive_knows_which_parts_are_masked(redis: Redis, local_archive: Archive) -> None:
     world = World(redis, Keys(), local_archive)
     world.settle()
@@ -89,6 +92,7 @@ def test_the_archive_knows_which_parts_are_masked(redis: Redis, local_archive: A
     assert "had a secret in it" in str(redis.hvals("after:troubles"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("middle", ["plain", "anyInput", "0.9.0"])
 def test_an_untrusted_value_stays_untrusted_when_it_is_passed_on(office: Nesting, middle: str) -> None:
     office.put("ann", "jobs/load", task=RETURNS)
@@ -106,6 +110,7 @@ def test_an_untrusted_value_stays_untrusted_when_it_is_passed_on(office: Nesting
     assert doctor(office).count("comes from the untrusted job") == 1
 
 
+@pytest.mark.long
 def test_a_protected_follower_takes_no_untrusted_parameter(office: Nesting) -> None:
     office.put("ann", "jobs/load", task=RETURNS)
     office.put("root", "jobs/middle", task=PLAIN, params=TAG, after=after("load", {"task": "load"}), anyInput=True)
@@ -127,6 +132,7 @@ def test_the_jobs_that_a_follower_passes_an_untrusted_value_to_are_untrusted(off
     assert [office.trusted(task_id) for task_id in (f"{run}.one", f"{child}.a", f"{run}.fixed")] == [False, False, True]
 
 
+@pytest.mark.long
 def test_apply_stores_a_default_of_null_that_is_the_only_change(office: Nesting) -> None:
     office.put("root", "jobs/load", task=RETURNS)
     job = {"jobId": "next", "task": PLAIN, "params": {"tag": {"type": "text", "optional": True}}}
@@ -135,6 +141,7 @@ def test_apply_stores_a_default_of_null_that_is_the_only_change(office: Nesting)
     assert [len(office.apply("root", changed)[1]["changes"]) for _ in range(2)] == [1, 0]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("when", ["failure", "always", "success"])
 def test_alarms_and_starts_that_were_listed_as_waiting_wait_for_a_default(office: Nesting, when: str) -> None:
     office.flow("load", {"a": RETURNS | {"onlyIf": False}, "b": {}})
@@ -149,6 +156,7 @@ def test_alarms_and_starts_that_were_listed_as_waiting_wait_for_a_default(office
     assert (tags(office, "next"), office.problems()) == (["none"], [])
 
 
+@pytest.mark.long
 def test_a_follower_of_too_large_a_value_names_the_size_and_starts_with_a_constant(office: Nesting) -> None:
     office.flow("inner", {"a": RETURNS, "b": RETURNS})
     office.flow("load", {"c": {"job": "inner"}})
@@ -163,6 +171,7 @@ def test_a_follower_of_too_large_a_value_names_the_size_and_starts_with_a_consta
     assert (tags(office, "next"), office.problems()) == (["v1"], [])
 
 
+@pytest.mark.long
 def test_the_doctor_looks_into_child_jobs_and_accepts_a_shared_condition(office: Nesting) -> None:
     wanted = {"onlyIf": {"task": "a"}}
     clean_up = {"when": "always", "params": {"x": {"task": "s", "default": ""}}, **wanted}

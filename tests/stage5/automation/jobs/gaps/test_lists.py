@@ -10,6 +10,8 @@ from common.domain.status import Status
 from common.features.upgrades.versions import FEATURES, LISTS, STAGE_5_FEATURES
 from tests.stage5.automation.jobs.flows.stepped import SECRET, Flows
 
+pytestmark = pytest.mark.long
+
 CALL = {"type": "CALL", "content": "shop:work"}
 
 

@@ -14,6 +14,8 @@ from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG
 from tests.stage5.automation.jobs.flows.stepped import ANN, SECRET, Flows
 
+pytestmark = pytest.mark.long
+
 CALL = {"type": "CALL", "content": "shop:work"}
 DAY, TEXT = date(2030, 1, 2), "2030-01-02"
 MARKED = encode(DAY)

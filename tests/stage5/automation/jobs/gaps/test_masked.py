@@ -2,10 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from common.domain.status import Status
 from stage5_ops.automation.jobs.flows.review import review_step
 from tests.stage5.automation.jobs.flows.nesting import RETURNS
 from tests.stage5.automation.jobs.flows.stepped import ANN, SECRET, Flows
+
+pytestmark = pytest.mark.long
 
 MASKED = "had a secret in it"
 

@@ -10,6 +10,8 @@ from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage5.automation.jobs.references.conftest import System
 from tests.stage5.projects import runner_service
 
+pytestmark = pytest.mark.long
+
 HOSTS = {"type": "list", "of": "agent", "labels": {"role": "web"}}
 REFUSAL = "takes the name of an agent with role=web, not "
 WEB = {"hosts": ["web1"]}

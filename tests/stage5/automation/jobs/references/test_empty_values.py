@@ -15,6 +15,8 @@ from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.system.problems.doctor import checks
 from tests.stage5.automation.jobs.references.conftest import HOURLY, System
 
+pytestmark = pytest.mark.long
+
 WIPE: dict[str, Any] = {"params": {"dir": {}}, "task": {"content": "./wipe"}}
 EMPTY: dict[str, Any] = {"job": "wipe", "params": {"dir": ""}}
 PASSED = {"tasks": {"a": {"job": "wipe", "params": {"dir": {"from": "dir"}}}}}

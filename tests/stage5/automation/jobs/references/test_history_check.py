@@ -14,6 +14,8 @@ from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from tests.stage5.automation.jobs.conftest import DAY, REPORT
 from tests.stage5.automation.jobs.references.conftest import System
 
+pytestmark = pytest.mark.long
+
 RUN = "sales.20270301T010000Z"
 
 

@@ -16,6 +16,7 @@ from tests.stage5.automation.jobs.references.conftest import HOURLY, YESTERDAY, 
 OWN = HOURLY | {"params": YESTERDAY}
 
 
+@pytest.mark.long
 def test_it_is_made_changed_and_removed_with_the_job(system: System) -> None:
     system.put_job(schedule=OWN)
     system.leader.all_due("01:00")
@@ -29,6 +30,7 @@ def test_it_is_made_changed_and_removed_with_the_job(system: System) -> None:
     assert list(system.store.redis.scan_iter("schedule:*")) == system.store.schedule_ids() == []
 
 
+@pytest.mark.long
 def test_another_change_of_the_job_loses_no_time_that_is_due(system: System) -> None:
     system.put_job(schedule=OWN)
     system.leader.at("01:00:30")
@@ -50,11 +52,13 @@ def test_it_never_takes_over_or_removes_another_schedule(system: System) -> None
     assert system.schedule("report")["task"] == {"content": "other"}
 
 
+@pytest.mark.long
 def test_a_refused_job_stores_no_schedule(system: System) -> None:
     assert system.jobs.put_job("report", Job.of(REPORT | {"schedule": OWN}), "ann", "7").answer is Answer.CONFLICT
     assert system.store.schedule_ids() == []
 
 
+@pytest.mark.long
 def test_a_pause_by_hand_stays_until_the_job_changes_paused(system: System) -> None:
     system.put_job(schedule=OWN)
     system.service.pause_schedule("report", "bob")
@@ -78,6 +82,7 @@ def test_it_can_be_run_and_backfilled_but_not_edited(system: System) -> None:
     assert system.service.put_schedule("report", exported, "bob").answer is Answer.SAME
 
 
+@pytest.mark.long
 def test_changes_that_are_planned_together_are_checked_together(system: System) -> None:
     system.put_schedule("report", task={"content": "other"})
     scheduled, plain = Job.of(REPORT | {"schedule": OWN}), Schedule.of(HOURLY | {"task": {"content": "x"}})

@@ -11,6 +11,8 @@ from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.references.conftest import System
 
+pytestmark = pytest.mark.long
+
 HOURLY = {"cron": "0 * * * *"}
 FIRST = "backup.20270301T010000Z"
 UNGUARDED = 'ls "/data/${TASK_SCHEDULED_AT%T*}"'

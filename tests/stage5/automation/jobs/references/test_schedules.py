@@ -15,6 +15,8 @@ from tests.common.schedules.conftest import ScheduleHarness
 from tests.stage5.automation.jobs.conftest import RELEASE, REPORT
 from tests.stage5.automation.jobs.references.conftest import HOURLY, YESTERDAY, System
 
+pytestmark = pytest.mark.long
+
 AT_1, AT_2 = "sales.20270301T010000Z", "sales.20270301T020000Z"
 
 

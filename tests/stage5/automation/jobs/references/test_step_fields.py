@@ -19,6 +19,8 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from tests.stage5.automation.jobs.references.conftest import System
 
+pytestmark = pytest.mark.long
+
 FILE = """tasks:
   silent: {content: date}
   word: {content: date, returns: text}

@@ -12,6 +12,8 @@ from stage5_ops.automation.jobs.errors import InvalidJob
 from tests.stage5.automation.jobs.conftest import DAY, RELEASE, REPORT
 from tests.stage5.automation.jobs.references.conftest import YESTERDAY, System
 
+pytestmark = pytest.mark.long
+
 STEP: dict[str, Any] = {"job": "report", "params": DAY}
 CLOSING: dict[str, Any] = {
     "params": {"date": {"type": "date"}, "note": {"default": "x"}},

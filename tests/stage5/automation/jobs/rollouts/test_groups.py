@@ -9,6 +9,8 @@ from common.domain.status import Answer
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 from tests.support.task_driver import AGENT, EPOCH
 
+pytestmark = pytest.mark.long
+
 
 def test_each_end_lets_the_next_one_start_and_no_key_is_left(rollout: Rollout) -> None:
     rollout.of(5, atOnce=2)

@@ -71,6 +71,7 @@ def fleet(redis: Redis, tmp_path: Path) -> Iterator[Fleet]:
     assert sorted(in_store(found.backend)) == list(found.violations)
 
 
+@pytest.mark.long
 def test_steps_stay_on_their_machine_at_any_depth_unless_they_choose_others(fleet: Fleet) -> None:
     fleet.connect("lb", {"role": "balancer"})
     fleet.put("root", "jobs/single", task=PLAIN, params=TAG)
@@ -86,6 +87,7 @@ def test_steps_stay_on_their_machine_at_any_depth_unless_they_choose_others(flee
     assert (fleet.place(f"{child}.away"), fleet.place(f"{child}.all.0")) == ((None, "web2"), ("lb", "web2"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("deep", [False, True])
 def test_a_step_that_fits_only_other_machines_of_the_rollout_gives_a_warning(fleet: Fleet, deep: bool) -> None:
     fleet.connect("fast", WEB | {"disk": "ssd"})
@@ -105,6 +107,7 @@ def test_a_step_that_fits_only_other_machines_of_the_rollout_gives_a_warning(fle
     assert "install does not run on web2, which lacks disk=ssd" in warning["message"]
 
 
+@pytest.mark.long
 def test_a_child_run_keeps_that_warning_beside_one_about_a_left_out_machine(fleet: Fleet) -> None:
     fleet.connect("fast", WEB | {"disk": "ssd"})
     for name in ("lb1", "lb2"):
@@ -116,6 +119,7 @@ def test_a_child_run_keeps_that_warning_beside_one_about_a_left_out_machine(flee
     assert kinds == ["other-machine", "agent-left-out"]
 
 
+@pytest.mark.long
 def test_a_machine_that_is_gone_or_relabelled_does_not_pass_its_steps_on(fleet: Fleet) -> None:
     fleet.flow("machine", {"a": PLAIN | {"labels": WEB, "onAgentLost": "requeue"}})
     run = fleet.release(onEach=["web3", "web1"], labels={})
@@ -126,6 +130,7 @@ def test_a_machine_that_is_gone_or_relabelled_does_not_pass_its_steps_on(fleet: 
     assert fleet.backend.task(tasks[0]).spec.on_agent_lost == "fail"
 
 
+@pytest.mark.long
 def test_turns_stops_and_retries_count_machines_and_all_get_the_same_revisions(fleet: Fleet) -> None:
     fleet.put("root", "jobs/single", task=PLAIN)
     fleet.flow("machine", {"a": PLAIN, "b": {"job": "single", "needs": ["a"]}})
@@ -146,6 +151,7 @@ def test_turns_stops_and_retries_count_machines_and_all_get_the_same_revisions(f
     assert fleet.statuses(run) == "SUCCESS SUCCESS SUCCESS"
 
 
+@pytest.mark.long
 def test_one_approval_is_for_all_machines_and_a_cancel_ends_all(fleet: Fleet) -> None:
     run = fleet.release(atOnce=1, approval=True)
     assert not fleet.child(f"{run}.go.0")
@@ -157,6 +163,7 @@ def test_one_approval_is_for_all_machines_and_a_cancel_ends_all(fleet: Fleet) ->
     assert not fleet.child(f"{run}.go.2")
 
 
+@pytest.mark.long
 def test_a_single_task_runs_on_the_machines_that_fit_both_its_labels_and_those_of_the_step(fleet: Fleet) -> None:
     fleet.connect("web4", WEB | {"disk": "ssd"})
     fleet.put("root", "jobs/machine", task=PLAIN | {"labels": {"disk": "ssd"}}, params=TAG)
@@ -168,6 +175,7 @@ def test_a_single_task_runs_on_the_machines_that_fit_both_its_labels_and_those_o
     assert "only on machines with disk=ssd" in fleet.refused("root", "POST", "workflows", tasks={"go": other})
 
 
+@pytest.mark.long
 def test_labels_beside_a_job_need_on_each_and_must_be_known_in_time(fleet: Fleet) -> None:
     assert "add `onEach: true`" in fleet.refused("root", "POST", "workflows", tasks={"go": EACH | {"onEach": False}})
     zone = {"zone": {"type": "choice", "choices": ["a", "b"]}}
@@ -178,6 +186,7 @@ def test_labels_beside_a_job_need_on_each_and_must_be_known_in_time(fleet: Fleet
     assert "pass a constant" in fleet.now(f"{fleet.release()}.go.0")["error"]
 
 
+@pytest.mark.long
 def test_machines_that_could_not_run_the_job_are_left_out(fleet: Fleet) -> None:
     fleet.connect("strict", untrusted="refuse")
     fleet.connect("shell", types="SHELL")
@@ -202,6 +211,7 @@ def test_only_admins_choose_the_machines_of_a_protected_job(fleet: Fleet) -> Non
     fleet.work(fleet.child(f"{fleet.start('release')}.go.0") + ".a")
 
 
+@pytest.mark.long
 def test_a_retry_does_not_bring_back_an_old_revision_with_secrets(fleet: Fleet) -> None:
     fleet.flow("ship", {"a": SHIP})
     run = fleet.release(job="ship", atOnce=1)
@@ -213,6 +223,7 @@ def test_a_retry_does_not_bring_back_an_old_revision_with_secrets(fleet: Fleet) 
     assert "has secrets, and was changed" in fleet.now(f"{run}.go.2")["error"]
 
 
+@pytest.mark.long
 def test_an_old_revision_needs_the_approval_that_its_job_has_now(fleet: Fleet) -> None:
     run = fleet.release()
     fleet.flow("machine", {"a": PLAIN}, approval=True)
@@ -221,6 +232,7 @@ def test_an_old_revision_needs_the_approval_that_its_job_has_now(fleet: Fleet) -
     assert fleet.store.redis.hget(fleet.store.keys.task(task), "unapproved")
 
 
+@pytest.mark.long
 def test_a_job_that_was_removed_and_written_again_fails_the_remaining_machines(fleet: Fleet) -> None:
     run = fleet.post("ann", "workflows", tasks={"go": EACH})
     fleet.do("root", "DELETE", "jobs/machine")
@@ -228,6 +240,7 @@ def test_a_job_that_was_removed_and_written_again_fails_the_remaining_machines(f
     assert "revision 1 of the job 'machine', which is no longer stored" in fleet.now(f"{run}.go.0")["error"]
 
 
+@pytest.mark.long
 def test_the_approver_sees_the_revision_that_will_run(fleet: Fleet) -> None:
     run = fleet.release(approval=True)
     fleet.flow("machine", {"a": {"content": "./new"}})
@@ -236,6 +249,7 @@ def test_the_approver_sees_the_revision_that_will_run(fleet: Fleet) -> None:
     assert (step["agents"], inner["content"], inner["revision"]) == (["web1", "web2", "web3"], "./plain", 1)
 
 
+@pytest.mark.long
 def test_the_request_for_a_retry_shows_only_what_is_left(fleet: Fleet) -> None:
     fleet.flow("machine", {"a": PLAIN, "b": PLAIN})
     run = fleet.release(onEach=["web2"], approval=True)
@@ -249,12 +263,14 @@ def test_the_request_for_a_retry_shows_only_what_is_left(fleet: Fleet) -> None:
     assert [task["name"] for task in fleet.get(f"tasks/{run}/approval")["tasks"]] == ["go", "go/b"]
 
 
+@pytest.mark.long
 def test_a_step_does_not_wait_for_a_secret_that_its_machine_may_not_have(fleet: Fleet) -> None:
     fleet.put("root", "secrets/key", value="the-new-value", jobs=["ship"], labels={"role": "balancer"})
     fleet.flow("machine", {"a": {"job": "ship"}})
     assert "web1 lacks the labels of the secret key" in fleet.now(f"{fleet.release()}.go.0")["error"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("job", ["machine", "ship"])
 def test_it_is_refused_while_an_older_process_runs(fleet: Fleet, job: str) -> None:
     fleet.store.announce("manager-old", [*FEATURES, *STAGE_5_FEATURES - {RELEASES}], [], 600)
@@ -263,6 +279,7 @@ def test_it_is_refused_while_an_older_process_runs(fleet: Fleet, job: str) -> No
     assert "manager-old" in fleet.refused("root", "PUT", "jobs/release", workflow=flow)
 
 
+@pytest.mark.long
 def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fleet: Fleet) -> None:
     fleet.put("root", "jobs/single", task=PLAIN)
     fleet.flow("machine", {"a": PLAIN | {"labels": WEB}, "away": PLAIN | {"labels": {"dts.agent": "web3"}}})
@@ -282,6 +299,7 @@ def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fl
     ]
 
 
+@pytest.mark.long
 def test_a_rollback_with_a_job_stays_on_its_machine_too(fleet: Fleet) -> None:
     fleet.flow("undo", {"a": PLAIN | {"labels": WEB}})
     back = {"job": "undo", "onEach": {"reached": "go"}, "when": "failure"}
@@ -292,6 +310,7 @@ def test_a_rollback_with_a_job_stays_on_its_machine_too(fleet: Fleet) -> None:
     assert not fleet.child(f"{run}.back.1")
 
 
+@pytest.mark.long
 def test_the_retry_of_one_machine_does_not_hide_the_commands_of_the_others(fleet: Fleet) -> None:
     fleet.flow("ship", {"a": SHIP})
     run = fleet.release(job="ship", approval=True)
@@ -302,6 +321,7 @@ def test_the_retry_of_one_machine_does_not_hide_the_commands_of_the_others(fleet
     assert fleet.get(f"tasks/{run}/approval")["tasks"][-1]["content"] == "./ship"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("each", [{"onEach": True, "requireAll": True}, {"onEach": ["web1", "web2"]}], ids=str)
 def test_a_job_with_its_own_on_each_stays_on_the_machine_with_its_rollback(fleet: Fleet, each: Any) -> None:
     undo = {"onEach": {"reached": "a"}, "when": "failure"}
@@ -312,6 +332,7 @@ def test_a_job_with_its_own_on_each_stays_on_the_machine_with_its_rollback(fleet
     assert [step["agents"] for step in fleet.get(f"workflows/{child}")["each"].values()] == [["web2"]] * 2
 
 
+@pytest.mark.long
 def test_the_checker_finds_an_inner_on_each_that_leaves_its_machine(fleet: Fleet, monkeypatch: Any) -> None:
     monkeypatch.setattr("stage5_ops.automation.jobs.machines.Machine._placed", lambda _, __, step: step)
     fleet.flow("machine", {"a": {"onEach": True, "labels": WEB}})

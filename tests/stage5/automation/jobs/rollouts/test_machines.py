@@ -16,6 +16,8 @@ from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.base.agent_api.protocol import LeaseRequest
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 
+pytestmark = pytest.mark.long
+
 WEB = {"role": "web"}
 
 

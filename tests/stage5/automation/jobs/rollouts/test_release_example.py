@@ -13,6 +13,8 @@ from tests.stage5.agents.joined.servers import Site
 from tests.stage5.processes import PROGRAM
 from tests.support.doc_pages import ROOT
 
+pytestmark = pytest.mark.long
+
 PAGE, EXAMPLE = (ROOT / "docs/rollouts.md").read_text(), (ROOT / "examples/rolling/release.yaml").read_text()
 
 
@@ -20,7 +22,6 @@ def test_the_manual_shows_the_whole_example() -> None:
     assert EXAMPLE in PAGE
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_the_release_stops_at_a_broken_machine_rolls_back_and_goes_on_after_a_retry(tmp_path: Path) -> None:
     block = re.findall(r"^```sh\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)[0]
@@ -59,7 +60,6 @@ def test_the_release_stops_at_a_broken_machine_rolls_back_and_goes_on_after_a_re
         assert installs == [f"installed shop-1.4.2.tar.gz on web{number}\n" for number in (1, 2, 3)]
 
 
-@pytest.mark.long
 def test_the_retry_of_an_old_release_warns_of_the_newer_one_and_of_its_rollback(tmp_path: Path) -> None:
     (tmp_path / "job.yaml").write_text(f"""
 jobId: release

@@ -9,6 +9,8 @@ from common.features.upgrades.versions import RELEASES, features_used
 from common.features.workflows.workflow import WorkflowTaskSpec
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 
+pytestmark = pytest.mark.long
+
 
 def widths(rollout: Rollout) -> list[int]:
     """Let all tasks succeed, and return how many started together."""

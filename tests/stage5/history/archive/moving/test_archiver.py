@@ -77,6 +77,7 @@ def test_archiving_begins_when_all_managers_have_the_archive(unbound: World, cap
     assert manager.run(30) <= 45
 
 
+@pytest.mark.long
 def test_a_scheduler_that_knows_of_the_archive_does_not_purge_before_it_is_bound(
     unbound: World, local_archive_settings: Mapping[str, str]
 ) -> None:
@@ -144,6 +145,7 @@ def test_a_manager_with_no_archive_or_another_is_refused(world: World) -> None:
     assert not world.archive.tables.totals()
 
 
+@pytest.mark.long
 def test_a_task_that_redis_has_whole_is_retried_without_the_archive(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -164,6 +166,7 @@ def test_a_task_that_redis_has_whole_is_retried_without_the_archive(
     assert world.store.retry(["new", "w.a", "w.b"], "ann") == ["OK", "TERMINAL", "OK"]
 
 
+@pytest.mark.long
 def test_switched_off_and_on_again_it_has_all_tasks(world: World) -> None:
     world.ended("old", request_id="r")
     world.settle(HASH_LEAVES)

@@ -12,6 +12,8 @@ from stage5_ops.history.archive.moving.archiver import Archiver
 from stage5_ops.history.runs.reader import RunReader
 from tests.stage5.history.archive.moving.world import STUB_LEAVES, World
 
+pytestmark = pytest.mark.long
+
 JOBS = {"db": {"task": {"content": "true"}}, "db.all": {"workflow": {"tasks": {"a": {"job": "db"}}}}}
 
 

@@ -39,6 +39,7 @@ def once_at(monkeypatch: pytest.MonkeyPatch, point: str, action: Callable[[], ob
     return results
 
 
+@pytest.mark.long
 @STATES
 def test_followers_come_back_with_a_task(world: World, timing: Timing) -> None:
     world.ended("before")
@@ -52,6 +53,7 @@ def test_followers_come_back_with_a_task(world: World, timing: Timing) -> None:
     assert [world.status(one) for one in ("before", "a", "skipped", "cleanup")] == ["SUCCESS", *["PENDING"] * 3]
 
 
+@pytest.mark.long
 @STATES
 def test_a_workflow_comes_back_whole(world: World, timing: Timing) -> None:
     world.workflow("w", a={"needs": ["other"]}, b={"needs": ["a"]}, other={})
@@ -66,6 +68,7 @@ def test_a_workflow_comes_back_whole(world: World, timing: Timing) -> None:
     assert_consistent(world.redis, world.keys)
 
 
+@pytest.mark.long
 @STATES
 @pytest.mark.parametrize(("each", "expected"), [({"reached": "a"}, "PENDING"), (True, "SUCCESS")])
 def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, each: object, expected: str) -> None:
@@ -79,6 +82,7 @@ def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, eac
     assert {world.status(f"w.{name}") for name in ("a.0", "b", "last")} == {expected}
 
 
+@pytest.mark.long
 def test_a_task_that_began_to_need_a_stub_follows_it(world: World) -> None:
     world.ended("a", fails=True)
     world.settle(HASH_LEAVES)
@@ -91,6 +95,7 @@ def test_a_task_that_began_to_need_a_stub_follows_it(world: World) -> None:
     assert world.status("b") is Status.PENDING
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("point", ["archive-read", "archive-rows-written", "archive-output-dropped", "archive-evicted"])
 @pytest.mark.parametrize("ends", [pytest.param(False, marks=pytest.mark.long), True], ids=["waits", "ends"])
 def test_a_retry_between_two_steps_loses_nothing(
@@ -106,6 +111,7 @@ def test_a_retry_between_two_steps_loses_nothing(
     assert (world.archived_logs("a"), world.counts()) == ({1: LONG.encode(), 2: b"2"}, {"SUCCESS": 1})
 
 
+@pytest.mark.long
 def test_a_slow_manager_does_not_overwrite_the_work_of_another(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def meanwhile() -> None:
         world.store.retry(["a"], "ann")
@@ -119,6 +125,7 @@ def test_a_slow_manager_does_not_overwrite_the_work_of_another(world: World, mon
     assert world.counts() == {"SUCCESS": 1}
 
 
+@pytest.mark.long
 def test_a_task_that_leaves_again_before_its_retry_is_brought_back_again(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,6 +136,7 @@ def test_a_task_that_leaves_again_before_its_retry_is_brought_back_again(
     assert world.counts() == {}
 
 
+@pytest.mark.long
 def test_a_process_without_the_archive_says_so(world: World) -> None:
     world.ended("a", fails=True)
     world.settle(HASH_LEAVES)
@@ -146,6 +154,7 @@ def test_a_workflow_does_not_come_back_over_a_newer_task(world: World) -> None:
     assert (world.hash("w.a"), world.hash("w.b")["content"]) == ({}, "newer")
 
 
+@pytest.mark.long
 def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World) -> None:
     world.workflow("w", a={}, b={"needs": ["a"]})
     world.run("w.a", fails=True)
@@ -157,6 +166,7 @@ def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World
     assert [task and task.spec.content for task in world.store.get_many(["w.b"])] == ["newer"]
 
 
+@pytest.mark.long
 def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
     runs = f"{world.keys.namespace}job:backup:runs"
     world.plain.announce("manager m1", STAGE_5_FEATURES, [], 600)
@@ -175,6 +185,7 @@ def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
     assert start() == {"answer": Answer.SAME, "taskId": run_id}
 
 
+@pytest.mark.long
 def test_an_archived_workflow_is_repeated_under_a_new_id(world: World) -> None:
     world.workflow("w", a={})
     world.run("w.a")
@@ -182,6 +193,7 @@ def test_an_archived_workflow_is_repeated_under_a_new_id(world: World) -> None:
     assert StoreService(world.store, world.driver.ids).repeat_workflow("w", "ann") == "w-2"
 
 
+@pytest.mark.long
 @STATES
 def test_a_stopped_rollout_goes_on_with_its_failed_task(world: World, timing: Timing) -> None:
     world.workflow("w", s={"shards": 3, "atOnce": 1, "stopAfter": 1})
@@ -196,6 +208,7 @@ def test_a_stopped_rollout_goes_on_with_its_failed_task(world: World, timing: Ti
         world.run(task_id)
 
 
+@pytest.mark.long
 @STATES
 def test_a_bulk_retry_from_the_archive_leaves_room_and_splits_no_workflow(world: World, timing: Timing) -> None:
     for name in "vw":
@@ -207,6 +220,7 @@ def test_a_bulk_retry_from_the_archive_leaves_room_and_splits_no_workflow(world:
     assert world.store.retry(["v.a", "w.a", "w.b", "v.b"], "ann") == ["OK", "FULL", "FULL", "OK"]
 
 
+@pytest.mark.long
 def test_an_archived_task_has_its_progress_until_a_retry(world: World) -> None:
     task = world.driver.task(world.driver.running(task_id="a"))
     world.store.log([LogChunk(task, 0, "", progress=ProgressUpdate(1, "3/9"))], task.agent)

@@ -9,6 +9,8 @@ from stage5_ops.history.archive.objects import ObjectStore, open_objects
 from stage5_ops.history.archive.objects.bucket import Bucket
 from tests.stage5.history.archive.objects.test_settings import S3
 
+pytestmark = pytest.mark.long
+
 ENDPOINT, STYLE = "DTS_ARCHIVE_S3_ENDPOINT", "DTS_ARCHIVE_S3_ADDRESSING"
 
 
@@ -46,7 +48,6 @@ def store(variables: dict[str, str], endpoint: str, style: str) -> ObjectStore:
     return open_objects(Settings.load(variables | {ENDPOINT: endpoint, STYLE: style}))
 
 
-@pytest.mark.long
 def test_a_virtual_host_has_the_same_objects(variables: dict[str, str]) -> None:
     objects = store(variables, f"http://{DOMAIN}", "virtual")
     objects.check()
@@ -54,7 +55,6 @@ def test_a_virtual_host_has_the_same_objects(variables: dict[str, str]) -> None:
     assert store(variables, variables[ENDPOINT], "path").get("a") == b"x"
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("endpoint", "style"), [(f"http://{DOMAIN}/dts", "auto"), (f"http://dts.{DOMAIN}", "virtual")])
 def test_old_objects_are_listed_with_the_bucket_in_the_endpoint(
     variables: dict[str, str], endpoint: str, style: str

@@ -14,6 +14,8 @@ from common.domain.errors import Unavailable, Unready
 from stage5_ops.history.archive.objects.folder import INCOMING, FolderStore
 from tests.support.small_disk import small_disk
 
+pytestmark = pytest.mark.long
+
 
 def test_only_the_owner_can_read_files_and_folders(tmp_path: Path) -> None:
     FolderStore(tmp_path / "new" / "files").put("a/b/c", b"x")

@@ -4,9 +4,13 @@ import os
 from collections.abc import Mapping
 from contextlib import closing
 
+import pytest
+
 from stage5_ops.history.archive.objects import StoredOutput, pack_output, read_output, task_prefix
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask
 from tests.support.archives import opened
+
+pytestmark = pytest.mark.long
 
 
 def test_another_process_reads_small_and_large_output(archive_settings: Mapping[str, str]) -> None:

@@ -18,6 +18,8 @@ from stage5_ops.history.archive.objects import (
 from stage5_ops.history.archive.objects.blocks import BLOCK, pack, unpack
 from stage5_ops.history.archive.objects.folder import FolderStore
 
+pytestmark = pytest.mark.long
+
 
 def stored(objects: ObjectStore, data: bytes) -> StoredOutput:
     output, to_put = pack_output("t/", 1, data)

@@ -19,6 +19,8 @@ from stage5_ops.history.archive.objects.bucket import Bucket
 from stage5_ops.history.archive.objects.s3 import PART, S3Store
 from tests.support.certificates import create_certificate
 
+pytestmark = pytest.mark.long
+
 SECRET = "a-secret-that-no-message-has"
 
 
@@ -109,7 +111,6 @@ def test_a_server_that_never_answers_runs_into_the_time_limit() -> None:
                 call()
 
 
-@pytest.mark.long
 def test_a_wrong_key_is_reported_by_every_call_without_the_secret(s3_variables: dict[str, str]) -> None:
     objects = open_objects(Settings.load(s3_variables | {"DTS_ARCHIVE_S3_SECRET_KEY": SECRET}))
     for call in (objects.check, lambda: objects.size("a"), lambda: objects.delete(["a"]), lambda: [*objects.list()]):
@@ -118,7 +119,6 @@ def test_a_wrong_key_is_reported_by_every_call_without_the_secret(s3_variables: 
         assert SECRET not in str(raised.value)
 
 
-@pytest.mark.long
 def test_a_missing_bucket_is_not_taken_for_a_missing_object(s3_variables: dict[str, str]) -> None:
     objects = open_objects(Settings.load(s3_variables | {"DTS_ARCHIVE_FILES": "s3://mistyped"}))
     for read in (objects.get, objects.size):
@@ -127,7 +127,6 @@ def test_a_missing_bucket_is_not_taken_for_a_missing_object(s3_variables: dict[s
         assert not isinstance(raised.value, MissingObject)
 
 
-@pytest.mark.long
 def test_a_download_never_mixes_two_versions(s3_variables: dict[str, str]) -> None:
     objects = open_objects(Settings.load(s3_variables))
     objects.put("a", bytes(PART + 1))

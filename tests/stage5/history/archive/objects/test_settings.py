@@ -13,6 +13,8 @@ from stage5_ops.history.archive.objects import open_objects
 from stage5_ops.history.archive.opening import open_archive
 from tests.conftest import OwnRedis
 
+pytestmark = pytest.mark.long
+
 S3 = {
     "DTS_ARCHIVE_URL": "postgresql://dts:hunter2@127.0.0.1:1/dts",
     "DTS_ARCHIVE_FILES": "s3://bucket/a/b/",
@@ -77,7 +79,6 @@ def test_only_an_archive_allows_a_retention_below_a_day() -> None:
     assert (limits_of(archived).retention, limits_of(plain).retention) == (60, 86_400)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("process", ["stage1_mvp agent", "stage2_zk scheduler", "stage5_ops manager"])
 def test_a_process_that_deletes_tasks_refuses_a_short_retention(
     process: str, own_redis: OwnRedis, tmp_path: Path

@@ -9,6 +9,8 @@ import pytest
 from stage5_ops.history.archive.objects import MissingObject, ObjectStore, task_prefix
 from stage5_ops.history.archive.objects.store import CHUNK
 
+pytestmark = pytest.mark.long
+
 LARGE = os.urandom(11 * CHUNK + 7)
 """Three parts of an upload to S3."""
 
@@ -77,7 +79,6 @@ def test_deleting_a_task_leaves_the_others_and_can_be_repeated(objects: ObjectSt
     assert names(objects) == ["t/10/a", "t/2/b"]
 
 
-@pytest.mark.long
 def test_more_objects_than_one_page_are_listed_and_deleted(objects: ObjectStore) -> None:
     objects.put_many({f"t/{number}": b"" for number in range(1005)})
     assert len(names(objects, "t/")) == 1005

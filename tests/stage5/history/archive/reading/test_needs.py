@@ -12,6 +12,8 @@ from stage5_ops.history.archive.reading.needs import NeedsRestorer
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from tests.stage5.history.archive.reading.history import NOISE, History
 
+pytestmark = pytest.mark.long
+
 NEEDS = ["large", "cut", "value", "twice", "binary", "cancelled"]
 
 
@@ -45,7 +47,6 @@ def _restore(history: History, store: ArchivedStore) -> None:
 
 
 @pytest.mark.parametrize("step", ["drop_output", "evict"])
-@pytest.mark.long
 def test_needs_come_back_before_a_task_is_ready_and_stay_until_it_has_ended(
     history: History, local_archive: Archive, step: str, tmp_path: Path
 ) -> None:
@@ -67,7 +68,6 @@ def test_needs_come_back_before_a_task_is_ready_and_stay_until_it_has_ended(
     assert history.service.read_log("large", 1, 0, 10**6).data == NOISE
 
 
-@pytest.mark.long
 def test_a_retried_workflow_gets_the_output_of_its_tasks_that_succeeded(
     history: History, archive: Archive, tmp_path: Path
 ) -> None:

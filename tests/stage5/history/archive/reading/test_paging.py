@@ -29,6 +29,8 @@ from tests.stage5.console.conftest import ConsoleBackend
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, World
 from tests.stage5.history.archive.reading.history import BROKE, Moves, drain
 
+pytestmark = pytest.mark.long
+
 SEEDS = int(os.environ.get("PAGING_SEEDS", "2"))
 Key = tuple[str, str]
 """An id and a creation time."""
@@ -188,7 +190,6 @@ def _play(redis: Redis, archive: Archive, seed: int, *, rounds: int) -> None:
     assert len({task_id for task_id, _ in busy.tasks}) < len(busy.tasks), "no id has recurred"
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(1, SEEDS))])
 def test_lists_have_no_gap_and_no_repeat_while_tasks_move(redis: Redis, archive: Archive, seed: int) -> None:
     _play(redis, archive, seed, rounds=1)

@@ -36,6 +36,8 @@ from tests.stage5.console.conftest import BOOT, ConsoleBackend
 from tests.stage5.history.archive.reading.history import BROKE, NO_DELAYS, Moves, drain
 from tests.stage5.projects import add_projects, member, runner_service
 
+pytestmark = pytest.mark.long
+
 OWNERS = ("billing", "shop", "default")
 FAILED = Query((Status.FAILED,))
 RANDOM_ID = "7f3c1e9a-52b4-4d08-9c6e-1a2b3c4d5e6f"
@@ -157,7 +159,6 @@ def test_each_team_lists_and_counts_its_own_runs(redis: Redis) -> None:
     assert sorted(redis.keys("project:billing:*:*")) == ["project:billing:tasks:PENDING", "project:billing:tasks:all"]
 
 
-@pytest.mark.long
 def test_the_archive_gives_each_team_the_same_answers(
     redis: Redis, archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -183,7 +184,6 @@ def test_the_archive_gives_each_team_the_same_answers(
     assert [teams.of(project).counts()[Status.FAILED] for project in OWNERS] == [2, 0, 0]
 
 
-@pytest.mark.long
 def test_the_earlier_runs_of_an_adopted_job_stay_in_default(redis: Redis, archive: Archive) -> None:
     teams = Teams(redis, archive)
     earlier = teams.fail(teams.start("billing-export"))
@@ -205,7 +205,6 @@ def test_the_earlier_runs_of_an_adopted_job_stay_in_default(redis: Redis, archiv
     assert sum(day["failed"] for day in billing.job_year("billing-export")["days"]) == 1
 
 
-@pytest.mark.long
 def test_the_runs_of_a_removed_project_go_neither_to_default_nor_to_its_successor(
     redis: Redis, archive: Archive
 ) -> None:
@@ -230,7 +229,6 @@ def test_the_runs_of_a_removed_project_go_neither_to_default_nor_to_its_successo
     assert [who.count(FAILED)[0] for who in (teams.of("billing"), teams.of("default"), teams.service)] == [1, 0, 3]
 
 
-@pytest.mark.long
 def test_a_job_does_not_show_the_deleted_run_of_its_earlier_owner(redis: Redis) -> None:
     teams = Teams(redis)
     teams.fail(teams.start("billing-export"))
@@ -242,7 +240,6 @@ def test_a_job_does_not_show_the_deleted_run_of_its_earlier_owner(redis: Redis) 
     assert [run["taskId"] for run in teams.of("billing").job("billing-export")["runs"]] == [later]
 
 
-@pytest.mark.long
 def test_an_id_that_another_team_uses_again_shows_nothing_of_theirs(redis: Redis, local_archive: Archive) -> None:
     teams = Teams(redis, local_archive)
     add_projects(teams.store, "billing", "shop")

@@ -19,6 +19,8 @@ from tests.stage5.history.archive.reading.history import BROKE, History
 from tests.support.archives import SQLITE_ONLY
 from tests.support.servers import RedisServer
 
+pytestmark = pytest.mark.long
+
 STEPS = ("archive", "drop_output", "evict", "drop_stubs")
 FILTERS = (
     *("", "status=FAILED", "status=SUCCESS&status=RUNNING&status=CANCELLED", "status=PENDING", "type=python"),
@@ -148,7 +150,6 @@ def test_the_most_common_reads_are_the_same_from_the_archive(history: History, l
     _differences(reader.read(["admin"]), wanted)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("archive_settings", "steps"),
     [
@@ -169,7 +170,6 @@ def test_all_reads_are_the_same_after_each_step(history: History, archive: Archi
     assert _only_live_tasks_are_in_redis(history) == ("drop_stubs" in steps)
 
 
-@pytest.mark.long
 @pytest.mark.exhaustive
 def test_reads_stay_the_same_after_retries_of_archived_tasks(history: History, local_archive: Archive) -> None:
     history.use(local_archive)
@@ -189,7 +189,6 @@ def test_reads_stay_the_same_after_retries_of_archived_tasks(history: History, l
         _differences(reader.read(["admin"]), wanted)
 
 
-@pytest.mark.long
 def test_the_comparison_has_every_route_that_reads_runs(history: History) -> None:
     adapter = history.app.url_map.bind("localhost")
     read = {
@@ -213,7 +212,6 @@ def _dts(command: str, redis_at: RedisServer, variables: Mapping[str, str]) -> t
     return result.exit_code, result.stdout_bytes, " ".join(result.stderr.split())
 
 
-@pytest.mark.long
 @SQLITE_ONLY
 def test_commands_on_redis_read_the_archive_with_its_settings(
     history: History, archive: Archive, archive_settings: Mapping[str, str], redis_at: RedisServer
@@ -226,7 +224,6 @@ def test_commands_on_redis_read_the_archive_with_its_settings(
     assert _dts("retry cut", redis_at, archive_settings)[0] == 0
 
 
-@pytest.mark.long
 def test_commands_without_its_settings_say_so(
     history: History, local_archive: Archive, redis_at: RedisServer, tmp_path: Any
 ) -> None:

@@ -2,10 +2,14 @@
 
 from operator import itemgetter
 
+import pytest
+
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.runs.day import DayReader
 from tests.stage5.history.archive.reading.history import History
 from tests.support.archives import SQLITE_ONLY
+
+pytestmark = pytest.mark.long
 
 
 @SQLITE_ONLY

@@ -24,6 +24,8 @@ from stage5_ops.history.archive.reading.tasks import UNREAD
 from tests.stage5.history.archive.reading.history import NOISE, History
 from tests.stage5.system.runners.world import Visitor
 
+pytestmark = pytest.mark.long
+
 LIVE_PAGES = ("/", "/tasks", "/tasks?status=RUNNING", "/tasks/running", "/agents/agent-2", "/jobs")
 LIVE_PAGES += ("/jobs/report-nested", "/schedules", "/schedules/nightly", "/workflows/open")  # type: ignore[assignment]
 
@@ -40,7 +42,6 @@ def _take_away(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return asked
 
 
-@pytest.mark.long
 def test_live_tasks_are_read_and_started_without_sql(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -56,7 +57,6 @@ def test_live_tasks_are_read_and_started_without_sql(
     assert asked == []
 
 
-@pytest.mark.long
 def test_without_the_archive_nothing_is_missing_silently_and_live_pages_work(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -87,7 +87,6 @@ def test_without_the_archive_nothing_is_missing_silently_and_live_pages_work(
     assert history.service.run_schedule("nightly", "ada").answer is Answer.OK
 
 
-@pytest.mark.long
 def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -100,7 +99,6 @@ def test_dts_list_prints_the_tasks_in_redis_before_it_fails(
     assert result.stderr.endswith("dts: the archive's database is unavailable: connection refused.\n")
 
 
-@pytest.mark.long
 def test_a_live_workflow_is_shown_and_cancelled_without_the_archive(
     history: History, local_archive: Archive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -112,7 +110,6 @@ def test_a_live_workflow_is_shown_and_cancelled_without_the_archive(
         assert result.exit_code == ExitCode.OK, result.output
 
 
-@pytest.mark.long
 def test_a_missing_object_is_reported(history: History, archive: Archive) -> None:
     history.use(archive)
     history.moves.drop_output()
@@ -126,7 +123,6 @@ def test_a_missing_object_is_reported(history: History, archive: Archive) -> Non
     assert admin.call("/api/v1/tasks/large/history").status == 200
 
 
-@pytest.mark.long
 def test_a_stream_goes_on_while_its_log_leaves_redis(history: History, local_archive: Archive) -> None:
     history.use(local_archive)
     steps = iter((history.moves.drop_output, history.moves.drop_stubs))

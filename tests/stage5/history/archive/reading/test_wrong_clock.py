@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import pytest
 from redis import Redis
 
 from common.clock import SystemClock
@@ -18,6 +19,8 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.runs.reader import RunReader
 from tests.stage5.history.archive.reading.history import NO_DELAYS, Moves
+
+pytestmark = pytest.mark.long
 
 
 class Runs:

@@ -24,6 +24,8 @@ from stage5_ops.history.archive.sql.schema import metadata
 from tests.stage5.history.archive.sql.made import task
 from tests.support.archives import archive_variables
 
+pytestmark = pytest.mark.long
+
 DERIVED = ("task_names", "output_texts_index", "run_totals")
 """What only the migration creates: the database fills these itself."""
 ENDLESS = sa.text("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT 1 FROM n) SELECT count(*) FROM n")
@@ -93,7 +95,6 @@ def test_readers_do_not_wait_for_a_writer_and_all_waiting_ends(
         assert not other.newest(["a"])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_a_writer_that_freezes_among_its_rows_loses_the_lock(
     archive: Archive, archive_settings: Mapping[str, str]
@@ -117,7 +118,6 @@ def test_a_writer_that_freezes_among_its_rows_loses_the_lock(
         assert other.totals() == {"SUCCESS": 2}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("archive_settings", ["postgres"], indirect=True)
 def test_a_user_who_may_not_end_sessions_still_waits_for_a_writer(
     archive: Archive, archive_settings: Mapping[str, str]
@@ -164,7 +164,6 @@ def test_a_bad_url_is_refused_without_showing_it(url: str) -> None:
     assert "hunter2" not in str(refused.value)
 
 
-@pytest.mark.long
 def test_the_first_migration_logs_nothing_of_alembic(tmp_path: Path) -> None:
     program = (
         "import logging, sys; logging.basicConfig(level='INFO');"
@@ -175,7 +174,6 @@ def test_the_first_migration_logs_nothing_of_alembic(tmp_path: Path) -> None:
     assert "alembic" not in subprocess.run(command, check=True, capture_output=True, text=True).stderr
 
 
-@pytest.mark.long
 def test_opening_a_current_archive_imports_neither_alembic_nor_psycopg(local_archive: Archive) -> None:
     local_archive.tables.prepare()
     program = (
@@ -185,7 +183,6 @@ def test_opening_a_current_archive_imports_neither_alembic_nor_psycopg(local_arc
     subprocess.run([sys.executable, "-c", program, f"sqlite:///{local_archive.tables.connections.path}"], check=True)
 
 
-@pytest.mark.long
 def test_calls_to_postgresql_end_while_it_is_away_and_work_again_afterwards(
     own_servers: Callable[..., Cluster],
 ) -> None:

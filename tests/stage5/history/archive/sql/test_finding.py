@@ -21,6 +21,8 @@ from stage5_ops.history.archive.sql.records import ArchivedTask, AuditRecord
 from stage5_ops.history.archive.sql.schema import tasks
 from tests.stage5.history.archive.sql.made import DAY, NOW, task
 
+pytestmark = pytest.mark.long
+
 NAMES = ("Report", "report-eu", "Straße", "同步订单", "100%", "a_b", 'say "hi"', "nul\0byte", "")
 SOME = (Status.FAILED, Status.CANCELLED)
 QUERIES = [

@@ -21,6 +21,8 @@ from stage5_ops.history.archive.sql.schema import metadata
 from stage5_ops.history.archive.store.keep import DeletedJob, Keeps, job_keeps
 from tests.stage5.history.archive.sql.made import DAY, NOW, task, workflow
 
+pytestmark = pytest.mark.long
+
 SECONDS = 30 * 86_400
 OLD = NOW - 40 * DAY
 

@@ -15,6 +15,8 @@ from tests.stage5.history.archive.trouble.system import System, noise
 from tests.stage5.processes import run_dts
 from tests.support.archives import SQLITE_ONLY
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def moved(system: System) -> System:
@@ -91,7 +93,6 @@ def test_an_archived_task_is_checked_like_others_and_must_be_there_once(moved: S
     assert any(head.startswith("I3 long: ") for head in found)
 
 
-@pytest.mark.long
 @SQLITE_ONLY
 def test_the_command_needs_the_archive_and_misses_a_confirmed_task(
     moved: System, archive: Archive, tmp_path: Path

@@ -9,6 +9,7 @@ from common.domain.errors import BadSetting
 from stage5_ops.hosting.server.joining.shared_settings import add_settings, left_out, prepare_file, shared_settings
 
 
+@pytest.mark.long
 def test_only_shared_values_travel_also_from_files(tmp_path: Path) -> None:
     (tmp_path / "key").write_text("secret\n")
     own = dict.fromkeys(("DTS_MANAGER", "DTS_RPC_LISTEN", "DTS_LABELS", "DTS_API_TOKEN", "DTS_KAFKA_CA", "PATH"), "x")
@@ -17,6 +18,7 @@ def test_only_shared_values_travel_also_from_files(tmp_path: Path) -> None:
     assert left_out(environ) == ["DTS_KAFKA_CA"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("value", ['a&b #$HOME `id` "\\', "it's $(id) `id` \\\" \\n", "A: 1\nB: 密"])
 def test_values_are_added_once_and_no_line_is_lost(value: str, tmp_path: Path) -> None:
     path = tmp_path / "server.env"

@@ -1,7 +1,11 @@
 """The server gets more work than it can do."""
 
+import pytest
+
 from stage5_ops.agents.presence.store import Presence
 from tests.stage5.system.problems.finding.conftest import Watched
+
+pytestmark = pytest.mark.long
 
 
 def test_an_overload_is_a_problem_only_while_it_lasts(system: Watched) -> None:

@@ -54,6 +54,7 @@ def found(system: Watched) -> dict[str, Problem]:
     return {problem.id: problem for problem in problems}
 
 
+@pytest.mark.long
 def test_a_foreign_machine_neither_fits_nor_is_named(system: Watched) -> None:
     submit(system, "billing-a", "shop-a", "default-a")
     problems = found(system)
@@ -63,6 +64,7 @@ def test_a_foreign_machine_neither_fits_nor_is_named(system: Watched) -> None:
     assert "--project" not in problems["no-agent-fits:has=tape"].advice
 
 
+@pytest.mark.long
 def test_work_waits_for_its_lost_machine_although_a_borrowed_one_is_free(system: Watched) -> None:
     lend(system, "default")
     system.boot("c", "own", labels='{"has": "tape"}')
@@ -71,6 +73,7 @@ def test_work_waits_for_its_lost_machine_although_a_borrowed_one_is_free(system:
     assert [run.id for run in found(system)["agent-lost:own"].runs] == ["default-a"]
 
 
+@pytest.mark.long
 def test_a_lost_machine_is_a_guests_problem_only_while_its_work_waits(system: Watched) -> None:
     lend(system, "shop")
     system.cut_off("nas")
@@ -81,6 +84,7 @@ def test_a_lost_machine_is_a_guests_problem_only_while_its_work_waits(system: Wa
     assert [run.id for run in (*owner.runs, *guest.runs)] == ["billing-a", "shop-a"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("holds", "waits", "advice"), [("billing", "shop", "lent"), ("shop", "billing", "unshare")])
 def test_foreign_tasks_that_fill_a_machine_are_not_named(system: Watched, holds: str, waits: str, advice: str) -> None:
     lend(system, "shop")
@@ -94,6 +98,7 @@ def test_foreign_tasks_that_fill_a_machine_are_not_named(system: Watched, holds:
     assert advice in found(system)[f"{waits}/agent-full:nas"].advice
 
 
+@pytest.mark.long
 def test_the_owners_free_slot_is_no_stalled_queue_for_a_guest(system: Watched) -> None:
     lend(system, "shop")
     system.redis.hset(system.store.keys.agent("nas"), "slots", 2)
@@ -105,6 +110,7 @@ def test_the_owners_free_slot_is_no_stalled_queue_for_a_guest(system: Watched) -
     assert list(found(system)) == ["shop/agent-full:nas"]
 
 
+@pytest.mark.long
 def test_the_advice_for_a_missing_machine_names_an_open_offer(system: Watched) -> None:
     submit(system, "shop-a")
     assert "dts agent accept" not in system.only("shop/no-agent-fits:has=tape").advice
@@ -112,6 +118,7 @@ def test_the_advice_for_a_missing_machine_names_an_open_offer(system: Watched) -
     assert "`dts agent accept nas --project shop`" in system.only("shop/no-agent-fits:has=tape").advice
 
 
+@pytest.mark.long
 def test_a_guest_learns_who_can_release_its_task_from_a_lost_machine(system: Watched) -> None:
     system.run()
     system.redis.hset(system.store.keys.agent_projects, "db1", json.dumps({"owner": "shop", "guests": ["default"]}))
@@ -120,6 +127,7 @@ def test_a_guest_learns_who_can_release_its_task_from_a_lost_machine(system: Wat
     assert "its admin can run `dts agent lost db1`" in found(system)["agent-lost:db1"].advice
 
 
+@pytest.mark.long
 def test_late_runs_and_missing_secrets_are_grouped_by_project(system: Watched) -> None:
     lend(system, "shop")
     for project in ("billing", "shop"):
@@ -134,6 +142,7 @@ def test_late_runs_and_missing_secrets_are_grouped_by_project(system: Watched) -
     }
 
 
+@pytest.mark.long
 def test_many_late_runs_hide_none_of_another_project(system: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(late, "MOST", 1)
     lend(system, "shop")
@@ -144,6 +153,7 @@ def test_many_late_runs_hide_none_of_another_project(system: Watched, monkeypatc
     assert "shop/run-late" in found(system)
 
 
+@pytest.mark.long
 def test_a_missing_leader_is_one_problem_of_the_server(system: Watched) -> None:
     submit(system, "billing-a")
     system.cluster["leader"] = None
@@ -151,6 +161,7 @@ def test_a_missing_leader_is_one_problem_of_the_server(system: Watched) -> None:
     assert (problem.project, [run.id for run in problem.runs]) == ("", ["billing-a"])
 
 
+@pytest.mark.long
 def test_a_receiver_whose_secret_is_missing_is_a_problem(system: Watched) -> None:
     assert not found(system)
     add_projects(system.store, "shop", notify={"url": "secret:shop-chat"})
@@ -176,6 +187,7 @@ def test_a_silence_holds_only_within_its_project(system: Watched) -> None:
     assert ProblemStore(system.store).read().silenced_until("billing/no-agent-fits:nas")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("few", "many"), [("shop", "default"), ("default", "shop")])
 def test_many_tasks_without_an_agent_hide_none_of_another_project(
     system: Watched, monkeypatch: pytest.MonkeyPatch, few: str, many: str
@@ -190,6 +202,7 @@ def test_many_tasks_without_an_agent_hide_none_of_another_project(
     assert set(found(system)) == {"shop/no-agent-fits:has=tape", "no-agent-fits:has=tape"}
 
 
+@pytest.mark.long
 def test_an_expiring_token_belongs_to_its_only_project(system: Watched) -> None:
     for name, projects in {"a": ["billing"], "b": ["billing", "shop"], "c": []}.items():
         TokenStore(system.store).create(name, Role.VIEWER, name * 64, 100, "test", bounds=Bounds(projects))
@@ -199,6 +212,7 @@ def test_an_expiring_token_belongs_to_its_only_project(system: Watched) -> None:
     assert "--role viewer --project billing`" in problems["billing/token-expires:a"].advice
 
 
+@pytest.mark.long
 def test_a_team_is_not_told_to_read_the_servers_log(system: Watched) -> None:
     submit(system, "billing-a")
     assert not found(system)
@@ -206,6 +220,7 @@ def test_a_team_is_not_told_to_read_the_servers_log(system: Watched) -> None:
     assert system.only("billing/queue-stalled").advice.endswith("ask an admin of the server.")
 
 
+@pytest.mark.long
 def test_a_project_warns_while_it_is_at_max_waiting(system: Watched) -> None:
     add_projects(system.store, "billing", "shop", maxWaiting=2)
     submit(system, "billing-a", "shop-a", "shop-b")

@@ -6,6 +6,8 @@ from common.store.assign import Assignment
 from tests.stage2.conftest import EPOCH
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 HOURLY = {"bank": "1/h"}
 
 

@@ -30,6 +30,8 @@ from tests.support.sentinels import PROFILES, SERVICE, SentinelGroup, sentinel_g
 from tests.support.servers import USUAL
 from tests.support.stepping_clock import SteppingClock
 
+pytestmark = pytest.mark.long
+
 LOST = "redundancy-lost"
 
 
@@ -135,7 +137,6 @@ def test_a_missing_answer_neither_begins_nor_ends_the_problem(system: Watched) -
     assert (finder.find([]), finder.find(known)) == ([], known)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("group", PROFILES, indirect=True)
 @pytest.mark.exhaustive
 def test_dead_and_frozen_members_are_found_until_they_return_or_are_forgotten(group: SentinelGroup) -> None:
@@ -180,7 +181,6 @@ def test_a_sentinel_whose_clock_has_stepped_back_is_reported_until_it_restarts(
     until(lambda: not finder.find(), within=60)
 
 
-@pytest.mark.long
 def test_sentinels_with_a_password_that_only_name_the_master_are_no_problem(group: SentinelGroup) -> None:
     for sentinel in group.sentinels:
         with closing(sentinel.client()) as client:
@@ -192,7 +192,6 @@ def test_sentinels_with_a_password_that_only_name_the_master_are_no_problem(grou
     await_losses(wrong, [], [sentinel.port for sentinel in group.sentinels], can_fail_over=False)
 
 
-@pytest.mark.long
 @pytest.mark.timed
 def test_the_loss_of_a_machine_is_one_message_and_its_return_one_more(group: SentinelGroup, tmp_path: Path) -> None:
     env = {**QUICK, "DTS_REDIS_URL": group.url, "DTS_REDIS_REPLICAS": "0", "DTS_API_DRAIN": "0"}

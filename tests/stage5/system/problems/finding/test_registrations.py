@@ -13,6 +13,8 @@ from dts_tools.lab.until import until
 from stage5_ops.system.problems.finding.finder import ProblemFinder
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(autouse=True)
 def registry(system: Watched) -> Iterator[Registry]:

@@ -16,6 +16,8 @@ from tests.stage2.conftest import EPOCH
 from tests.stage5.access.secrets.conftest import add_keyring
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 PLAIN: dict[str, Any] = {"content": "true"}
 LIMITED = PLAIN | {"limits": {"db": 1}}
 

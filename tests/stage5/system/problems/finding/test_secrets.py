@@ -22,6 +22,8 @@ from stage5_ops.system.problems.finding.definitions import check
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 PLAIN: dict[str, Any] = {"content": "true"}
 TASK, YEARLY, PROBLEM = PLAIN | {"secrets": {"KEY": "key"}}, {"cron": "0 0 1 1 *"}, "secret-unusable:key"
 USERS: dict[str, dict[str, dict[str, Any]]] = {

@@ -21,6 +21,8 @@ from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedSer
 from tests.conftest import OwnRedis
 from tests.support.task_driver import TaskDriver
 
+pytestmark = pytest.mark.long
+
 DAY, LONG = 86_400, 3650 * 86_400
 
 

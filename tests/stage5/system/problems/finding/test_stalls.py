@@ -1,10 +1,14 @@
 """Work waits, and nothing moves."""
 
+import pytest
+
 from common.domain.result import Result
 from common.domain.status import Status
 from common.features.workflows.workflow import Workflow
 from tests.stage5.projects import add_projects
 from tests.stage5.system.problems.finding.conftest import Watched
+
+pytestmark = pytest.mark.long
 
 
 def later(system: Watched, seconds: float) -> list[str]:

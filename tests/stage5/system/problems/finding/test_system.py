@@ -28,6 +28,8 @@ from tests.conftest import OwnRedis
 from tests.stage5.agents.unreachable.waiting import PAST
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 
 def report_disk(system: Watched, percent_free: int) -> None:
     beat = Heartbeat("db1", "b", 1, 0, 0, 1, 0, 0, 0, 0, False, frozenset(), frozenset(), disk=(percent_free, 100))

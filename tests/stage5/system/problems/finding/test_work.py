@@ -29,6 +29,8 @@ from stage5_ops.system.problems.store import silencing_ids
 from tests.stage5.agents.unreachable.waiting import PAST
 from tests.stage5.system.problems.finding.conftest import Watched
 
+pytestmark = pytest.mark.long
+
 TAPE = {"content": "true", "labels": {"has": "tape"}}
 
 
