@@ -59,8 +59,10 @@ class _Term(Term):
     lost: LostEvent
 
     def __init__(self, leader: str, leadership: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
+        """Prepare the thread that runs `lead` during one term. The LostEvent is set when the leadership expires."""
         super().__init__(leader, leadership.epoch, LostEvent(leadership.valid_until, clock))
         self.resigned = False
+        # as_server: the thread acts with this process's own rights, not those of a request.
         self.thread = threading.Thread(
             target=as_server(lead), args=(self,), name=f"term {leadership.epoch}", daemon=True
         )
@@ -140,6 +142,7 @@ class Campaign:
         if not term.lost.is_set():
             leadership = self._candidacy.try_to_lead()
             if leadership and leadership.epoch == term.epoch:
+                # `lost` is an event that sets itself at a deadline. Postpone that deadline.
                 term.lost.extend(leadership.valid_until)
                 return self._renewal_interval()
             term.lost.set()

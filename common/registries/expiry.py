@@ -21,6 +21,7 @@ class LostEvent(threading.Event):
     """
 
     def __init__(self, until: float, clock: Clock) -> None:
+        """Create the event "leadership is lost". It sets itself at the monotonic time `until`, unless extended."""
         super().__init__()
         self._expires_at = until
         self._clock = clock

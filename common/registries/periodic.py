@@ -24,14 +24,16 @@ class PeriodicThread:
     """
 
     def __init__(self, name: str, step: Callable[[], float], finish: Callable[[], None], clock: Clock) -> None:
+        """Prepare a thread that repeats `step`, and calls `finish` at the end. `step` returns the seconds to sleep."""
         self._step = step
         self._finish = finish
         self._clock = clock
         self._stopping = threading.Event()
         self._wakeup = threading.Event()
-        self._abandoned = threading.Event()
+        self._skip_finish_retries = threading.Event()
         self._last_error = ""
         self._name = name
+        # as_server: the thread acts with this process's own rights, not those of a request.
         self._thread = threading.Thread(target=as_server(self._run), name=name, daemon=True)
 
     def start(self) -> None:
@@ -48,7 +50,7 @@ class PeriodicThread:
 
     def abandon(self) -> None:
         """Don't repeat `finish`, because its entries will expire soon. Does not block."""
-        self._abandoned.set()
+        self._skip_finish_retries.set()
 
     def join(self, timeout: float = JOIN_TIMEOUT) -> bool:
         """Wait for the thread to end, and return whether it has. Does not wait if called by the thread itself."""
@@ -67,14 +69,14 @@ class PeriodicThread:
             self._clock.wait(self._wakeup, pause)
             self._wakeup.clear()
         while not self._try_finish():
-            self._clock.wait(self._abandoned, PAUSE_AFTER_ERROR)
+            self._clock.wait(self._skip_finish_retries, PAUSE_AFTER_ERROR)
 
     def _try_finish(self) -> bool:
         """Call the cleanup function. Returns False if it must be retried."""
         try:
             self._finish()
         except Unavailable as error:
-            if not self._abandoned.is_set():
+            if not self._skip_finish_retries.is_set():
                 self._log_error(error)
                 return False
             log.warning("%s: its entry could not be removed, and will expire: %s", self._name, error)

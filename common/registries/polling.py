@@ -123,12 +123,12 @@ class PollingRegistry(ABC):
         return self._session / RENEWALS_PER_SESSION
 
     def _wake_workers(self) -> None:
-        """Let each registration, watch and campaign run its next step now, for example after a reconnect."""
+        """Wake all background threads of this registry, so that they poll at once, for example after a reconnect."""
         for worker in self._list_workers():
             worker.loop.wake()
 
     def _end_all_terms(self) -> None:
-        """Give up each leadership, because the server's last replies may be outdated."""
+        """Step down as leader in every election. Called after a disconnect, when another process may get elected."""
         for worker in self._list_workers():
             if isinstance(worker, Campaign):
                 worker.mark_leadership_lost()

@@ -36,7 +36,10 @@ class RenewedRegistration:
         clock: Clock,
         lazy_renewal_factor: float = 1.0,
     ) -> None:
-        """The entry is renewed less often, by the given factor, until a caller asks how long it is valid."""
+        """Prepare the thread that renews the member's entry in the registry.
+
+        To save requests, the renewal interval is multiplied by `lazy_renewal_factor` until `proved_until` is read.
+        """
         self._member = member
         self._entry = entry
         self._renewal_interval = renewal_interval

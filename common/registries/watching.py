@@ -37,7 +37,7 @@ class PollingWatch:
         self.loop = PeriodicThread(f"watch of {group}", self._step, self._close_view, clock)
 
     def start(self, view: GroupView) -> None:
-        """Start to poll. From now on the view may call `loop.wake`."""
+        """Start the thread that polls `view` for the members of the group."""
         self._view: GroupView = view
         self.loop.start()
 

@@ -140,10 +140,11 @@ class ConnectionPool:
             return sorted(addresses, key=lambda address: not self._known[address].idle)
 
     def rank_providers(self, addresses: Sequence[str], *, prefer_local: bool) -> list[str]:
-        """Return the addresses in the order in which to try them. Equally good ones are used round-robin."""
+        """Sort the addresses of RPC servers (providers), best first. Equally good ones are used round-robin."""
         now = self._clock.monotonic()
         with self._lock:
             providers = {address: self._known[address] for address in self._rotate(addresses)}
+            # `addresses` lists all registered servers, so any other server has left.
             self._forget_providers_except(providers)
         remote = {address for address in providers if not is_on_this_machine(address)} if prefer_local else ()
 

@@ -219,7 +219,7 @@ def decode_request(body: bytes) -> dict[str, Any]:
 def encode_response(value: Any) -> bytes:
     """Encode a method's return value as a JSON response."""
     try:
-        return to_json(_with_phrase_ids({"value": value}), inf_nan_mode="constants")
+        return to_json(_with_translation_ids({"value": value}), inf_nan_mode="constants")
     except PydanticSerializationError as error:
         raise TypeError(f"the answer can't be written as JSON: {error}") from error
 
@@ -233,11 +233,11 @@ def encode_error(error: Exception) -> bytes:
     """Encode an error as a response. The text of an unexpected error is not sent."""
     for kind in REMOTE_ERRORS:
         if isinstance(error, kind):
-            return to_json(_with_phrase_ids({"error": kind.__name__, "text": str(error)}))
+            return to_json(_with_translation_ids({"error": kind.__name__, "text": str(error)}))
     return to_json({"error": Unanswered.__name__, "text": "internal error; see its log"})
 
 
-def _with_phrase_ids(response: dict[str, Any]) -> dict[str, Any]:
+def _with_translation_ids(response: dict[str, Any]) -> dict[str, Any]:
     """Add the ids of the response's translatable texts, so that the caller can show them in another language."""
     phrase_ids = encode_phrases(phrases_in(response))
     if not phrase_ids:
@@ -253,7 +253,7 @@ def decode_response(body: bytes, address: str) -> Any:
         raise InvalidResponse(f"{address} sent an invalid answer: {error}") from error
     if isinstance(response, dict):
         if PHRASE_IDS_FIELD in response:
-            # Make the texts translatable again.
+            # A phrase is a message with an id for translation. The ids were sent separately, so attach them again.
             response = with_phrases(response, decode_phrases(response[PHRASE_IDS_FIELD]))
         if "value" in response:
             return response["value"]

@@ -151,7 +151,10 @@ class RpcServer(Service):
         return response
 
     def _run_call(self, method: str, body: bytes, *, exposed: bool) -> bytes:
-        """Run the named method on behalf of the request's original caller, and return its encoded value."""
+        """Run the named method on behalf of the request's original caller, and return its encoded value.
+
+        `exposed` is True if others on the network could eavesdrop on the connection.
+        """
         handler = self._methods.get(method)
         if handler is None:
             raise UnknownMethod(f"{UNKNOWN_METHOD} {method!r}; the caller has another version of dts")
@@ -164,6 +167,7 @@ class RpcServer(Service):
 
 def _pop_caller(arguments: dict[str, Any], *, connection_exposed: bool) -> Caller:
     """Remove the arguments that describe the original caller (address, trace, rights), and return that caller."""
+    # "Exposed" means that others on the network could eavesdrop on the request.
     earlier_hop_exposed = bool(arguments.pop(EXPOSED_ARGUMENT, False))
     is_admin = arguments.pop(ADMIN_ARGUMENT, False) is True
     address = str(arguments.pop(ADDRESS_ARGUMENT, ""))

@@ -75,6 +75,7 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 
     def _serve_call(self, method: Any, body: Any) -> bytes:
         """Pass an incoming call to this side's CallHandler, and return its encoded reply."""
+        # rpyc keeps the CallHandler in `_local_root`. A side without one accepts no calls.
         if not (isinstance(method, str) and isinstance(body, bytes) and self._local_root):
             raise ProtocolError("a call must have a method and bytes")
         reply: bytes = self._local_root.answer(method, body)

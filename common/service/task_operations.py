@@ -53,9 +53,12 @@ _START_WIRE_FORMAT = Rpc(forms={"attempts": many(codecs.ATTEMPT)}, result=many(c
 
 
 def in_callers_project(submissions: Sequence[Submission]) -> Sequence[Submission]:
-    """Give the caller's project to the new tasks that name none. Raises NeedsProject. Internal."""
+    """Put each submission that has no project into the caller's project. Internal.
+
+    Raises NeedsProject if the caller has several projects, and the default project is not among them.
+    """
     if scope() is None:
-        # The caller is not limited to any projects.
+        # The caller has access to all projects, so there is no single one to fill in.
         return submissions
     with_projects = []
     for submission in submissions:
@@ -117,7 +120,7 @@ class StoreTaskOperations(Operations):
     def submit_all(self, submissions: Sequence[Submission], by: str) -> list[Submitted]:
         """Create tasks. Returns OK, SAME, CONFLICT or FULL for each, as TaskStore.submit does.
 
-        A submission can only be repeated safely if it has a task_id or a request_id.
+        SAME means already submitted; FULL means that the queue is full. A safe retry needs a task_id or a request_id.
         """
         submissions = in_callers_project(submissions)
         submitted = self._store.submit(submissions, by, self._ids)
@@ -180,12 +183,12 @@ class StoreTaskOperations(Operations):
         task = self._store.get(task_id)
         if task is None:
             return None
-        decision = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
-        _add_runs_that_fill_the_slots(decision, self._store, task)
-        _note_if_agent_has_restarted(decision, self._store, task)
-        _note_if_rate_limit_hides_missing_agent(decision, self._store, task)
-        _add_time_when_late(decision, task)
-        return cast(Explanation, decision)
+        explanation = latest_decision(task, self._store.history(task_id), self._store.waiting(task_id))
+        _add_runs_that_fill_the_slots(explanation, self._store, task)
+        _note_if_agent_has_restarted(explanation, self._store, task)
+        _note_if_rate_limit_hides_missing_agent(explanation, self._store, task)
+        _add_overdue_time(explanation, task)
+        return cast(Explanation, explanation)
 
     @changes(
         _audit_each_task("task.cancel"),
@@ -225,8 +228,8 @@ class StoreTaskOperations(Operations):
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, str]]]:
         """Mark attempts as RUNNING if they are still assigned to this agent and `boot` (the id of its process).
 
-        Returns a grant for each attempt: the answer and, if that is OK or SAME, the task's fields. Only then may the
-        agent run it. Repeating a call gives the same answers. Raises Unavailable and Unanswered.
+        Returns (answer, the task's fields) for each attempt. The agent may run it only after OK, or SAME (already
+        started by this process). The call is safe to repeat. Raises Unavailable and Unanswered.
         """
         grants = self._store.request_grants(attempts, agent, boot)
         outcomes = [
@@ -249,7 +252,7 @@ class StoreTaskOperations(Operations):
     def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
         """Subscribe `watcher` to one notification (a hint) about the task, and return the task's current progress.
 
-        `kind` says whether it is sent when the task ends, or when it changes. `hints` receives it.
+        `kind` selects the event: the task's end, or any change. To fetch the notification, call the method `hints`.
         """
         return self._store.watch(task_id, kind, watcher)
 
@@ -269,18 +272,19 @@ class StoreTaskOperations(Operations):
         return self._store.count(self._store.scoped(query, scope()))
 
 
-def _add_runs_that_fill_the_slots(decision: Document, store: TaskStore, task: Task) -> None:
+def _add_runs_that_fill_the_slots(explanation: Document, store: TaskStore, task: Task) -> None:
     """Add to the explanation of a pending task which runs occupy the agents that it waits for."""
     if task.status is Status.PENDING:
+        # `.target` is the function in stage 5 that implements this hook.
         slot_holders = stage5.SLOT_HOLDERS.target(store, task.task_id)
         if slot_holders:
-            decision["heldBy"] = slot_holders
+            explanation["heldBy"] = slot_holders
 
 
-def _note_if_agent_has_restarted(decision: Document, store: TaskStore, task: Task) -> None:
+def _note_if_agent_has_restarted(explanation: Document, store: TaskStore, task: Task) -> None:
     """Replace the reason in a task's explanation if its agent has restarted, and has lost track of the command."""
     if task.unreachable_since and _agent_has_restarted(store, task):
-        decision["because"] = phrase(
+        explanation["because"] = phrase(
             "unproved",
             "its agent has started again, and can neither stop the command nor prove that it has ended. No other "
             "attempt starts until the time limit has passed. If it has certainly ended, run `dts agent lost {}`",
@@ -288,20 +292,21 @@ def _note_if_agent_has_restarted(decision: Document, store: TaskStore, task: Tas
         )
 
 
-def _note_if_rate_limit_hides_missing_agent(decision: Document, store: TaskStore, task: Task) -> None:
+def _note_if_rate_limit_hides_missing_agent(explanation: Document, store: TaskStore, task: Task) -> None:
     """Extend the reason of a task that waits for a rate limit, if no agent could run it either."""
     # The scheduler looks for an agent only when the rate allows a start, so its own reason can't mention that.
-    waits_for_rate = find_phrase(decision.get("because", ""), "rate-wait")
-    if waits_for_rate and not stage5.HAS_AGENT.target(store, task):
-        decision["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", decision["because"])
+    reason_is_rate_limit = find_phrase(explanation.get("because", ""), "rate-wait")
+    # `.target` is the function in stage 5 that checks whether any agent fits the task.
+    if reason_is_rate_limit and not stage5.HAS_AGENT.target(store, task):
+        explanation["because"] = phrase("rate-no-agent", "{}; but no agent can run it now", explanation["because"])
 
 
-def _add_time_when_late(decision: Document, task: Task) -> None:
-    """Add to a task's explanation since when it is late, or else when it will be."""
+def _add_overdue_time(explanation: Document, task: Task) -> None:
+    """Add `lateSince` to the explanation if the task is overdue, or `lateAt` if it can still become overdue."""
     if task.late:
-        decision["lateSince"] = task.late_at
+        explanation["lateSince"] = task.late_at
     elif task.late_at and not task.status.final:
-        decision["lateAt"] = task.late_at
+        explanation["lateAt"] = task.late_at
 
 
 def _agent_has_restarted(store: TaskStore, task: Task) -> bool:

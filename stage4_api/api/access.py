@@ -217,7 +217,7 @@ class AccessControl:
 
     def stored_token_named(self, name: str, matches: Callable[[Token], bool]) -> Token:
         """Like `token_named`, but for a token in the store, which `matches` must accept."""
-        token = self._from_store(lambda stored: stored.named(name, matches))
+        token = self._look_up_in_store(lambda stored: stored.named(name, matches))
         return self._require_valid(token)
 
     def admin_named(self, name: str) -> Token:
@@ -261,17 +261,18 @@ class AccessControl:
 
     def _authenticate(self, secret: str) -> Token:
         """Return the valid token with this secret, from the token file, the sessions or the store. Raises Problem."""
+        # `whose` returns the token that has this secret, or None.
         token = self._file_tokens.whose(secret)
         if token is None:
             if self.logins and self.logins.is_session(secret):
                 return self._authenticate_session(self.logins, secret)
-            token = self._from_store(lambda stored: stored.whose(secret))
+            token = self._look_up_in_store(lambda stored_tokens: stored_tokens.whose(secret))
         return self._require_valid(token)
 
     def _authenticate_attempt(self, attempts: _Attempts, secret: str, route: str) -> Token:
         """Return the token of a running attempt. Raises Problem if it is invalid, or may not use this route."""
-        # `_from_store` is used only to turn Unavailable into a Problem; the stored tokens are not needed.
-        token = self._from_store(lambda _: attempts.of_attempt(secret))
+        # `_look_up_in_store` is used only to turn Unavailable into a Problem; the stored tokens are not needed.
+        token = self._look_up_in_store(lambda _: attempts.of_attempt(secret))
         if not token:
             why = "the token of a task is valid only while its attempt runs and is not being cancelled"
             raise self._refusal(UNAUTHENTICATED, why, advised=True)
@@ -290,7 +291,7 @@ class AccessControl:
             raise self._refusal(UNAUTHENTICATED, "the session has ended; log in again: dts login", sessionEnded=True)
         return token
 
-    def _from_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
+    def _look_up_in_store(self, find: Callable[[StoredTokens], Token | None]) -> Token | None:
         """Look up a token in the store with `find`. Raises Problem if the store is unavailable."""
         if not self._stored_tokens:
             return None
@@ -305,7 +306,7 @@ class AccessControl:
     def _require_valid(self, token: Token | None) -> Token:
         """Return the token. Raises Problem if there is none, or if it has expired."""
         if token is None:
-            # The token may be in the file that can't be read, so it must not be called unknown.
+            # If the token file is unreadable, the token may well be valid. Report the file's error instead.
             file_error = self.why_token_file_is_unreadable()
             if file_error:
                 raise Problem(NOT_READY, file_error)

@@ -41,7 +41,7 @@ def submit_batch(context: Context, request: Request) -> Reply:
         _parse_item(text, context, _item_idempotency_key(request, position))
         for position, text in enumerate(request.body.tasks)
     ]
-    items = [_submit_alone_if_args_are_unused(context, request, item) for item in items]
+    items = [_refuse_if_args_are_unused(context, request, item) for item in items]
     warnings = [_warnings_of_item(item, context) for item in items]
     with collect_submitted_documents(enabled=_wants_task_in_reply(request)) as documents:
         submitted = _submit_valid(context, request, items)
@@ -190,13 +190,11 @@ def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
         return problem_from_error(error)
 
 
-def _submit_alone_if_args_are_unused(
-    context: Context, request: Request, item: Submission | Problem
-) -> Submission | Problem:
-    """Submit a task on its own if its command would ignore its `args`. Returns the refusal, or else the item.
+def _refuse_if_args_are_unused(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
+    """Return the server's refusal if the task has `args` that its command ignores. Otherwise return the item.
 
-    The server refuses such a task, which would fail the whole batch. We can't refuse it here, because the server still
-    accepts the repeated submission of a task that it stored before this rule existed.
+    Such a task is submitted alone, so that its refusal does not fail the whole batch.
+    The server accepts it only as a duplicate of a task from an older version. Submitting it twice is then harmless.
     """
     if isinstance(item, Submission) and why_args_are_refused(item):
         try:
@@ -210,7 +208,7 @@ def _warnings_of_item(item: Submission | Problem, context: Context) -> list[str]
     """Return warnings about likely mistakes in one task of a batch; none if the task is invalid."""
     if isinstance(item, Problem):
         return []
-    # If a running task submits this one, it may pass variables on. Using those is no mistake.
+    # A task can inherit variables from the task that submits it. `around` marks those as defined.
     return as_warnings(mistakes_of_task(item, around=context.inherited))
 
 

@@ -155,9 +155,9 @@ def _unknown_parameter(name: str, known: Iterable[str]) -> Problem:
     return Problem(problems.BAD_QUERY, why, parameter=name[:100])
 
 
-def _check_media_type(request: flask.Request, body: Body) -> None:
-    """Raise a Problem unless the body is JSON. A route that takes raw bytes only refuses a compressed body."""
-    if body.raw:
+def _check_media_type(request: flask.Request, expected_body: Body) -> None:
+    """Raise a Problem unless the request's body has the format that the route expects: uncompressed bytes, or JSON."""
+    if expected_body.raw:
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise Problem(problems.UNSUPPORTED_MEDIA_TYPE, "send the body uncompressed")
     elif request.mimetype != "application/json":

@@ -18,34 +18,34 @@ class RetryNotes:
         self._context = context
         self._workflows = workflows
         self._warnings = {
-            check["id"]: check["warnings"] for check in _ask_whether_retry_is_useful(context, ids, workflows=workflows)
+            check["id"]: check["warnings"] for check in _fetch_retry_checks(context, ids, workflows=workflows)
         }
 
     def after_retry(self, ids: Sequence[str]) -> dict[str, dict[str, Any]]:
         """Return the fields for the answer about each run: why it waits (`warning`), and its `warnings`."""
         notes: dict[str, dict[str, Any]] = {run_id: with_warnings({}, self._warnings.get(run_id, [])) for run_id in ids}
-        for check in _ask_whether_retry_is_useful(self._context, ids, workflows=self._workflows):
+        for check in _fetch_retry_checks(self._context, ids, workflows=self._workflows):
             obstacle = {"warning": check["obstacle"]} if check["obstacle"] else {}
             notes[check["id"]] = with_warnings(obstacle, self._warnings.get(check["id"]) or check["warnings"])
         return notes
 
 
 def with_done_by(context: Context, run: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the document of a task or workflow, with the field `job.doneBy` if it has failed but needs no retry.
+    """Return `run`, the JSON of a task or workflow. If it failed but needs no retry, add the field `job.doneBy`.
 
-    A job is a stored definition that runs many times. `doneBy` names another run of it that has done the same work.
+    For example, run A of a backup job failed, and run B then did the same work. A's `doneBy` names B.
     """
     is_failed_job_run = run["status"] == Status.FAILED and run.get("job")
     if not is_failed_job_run:
         return run
     run_id = run.get("workflowId") or run["taskId"]
-    for check in _ask_whether_retry_is_useful(context, [run_id], workflows="workflowId" in run):
+    for check in _fetch_retry_checks(context, [run_id], workflows="workflowId" in run):
         if check["doneBy"]:
             return {**run, "job": {**run["job"], "doneBy": check["doneBy"]}}
     return run
 
 
-def _ask_whether_retry_is_useful(context: Context, ids: Sequence[str], *, workflows: bool) -> list[RetryCheck]:
+def _fetch_retry_checks(context: Context, ids: Sequence[str], *, workflows: bool) -> list[RetryCheck]:
     """Return for these runs what would block a retry, its warnings, and which other run has done the same work."""
     if not ids:
         return []

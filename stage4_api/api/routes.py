@@ -124,20 +124,22 @@ class Context:
     def warning_fields(self, task: TaskSpec, mistakes: Sequence[str]) -> dict[str, Any]:
         """Return the JSON fields that warn about a submitted task, if there is anything to warn of. Internal.
 
-        The field `warning` is one text: why the task can't start now. The field `warnings` lists the `mistakes`.
+        There are two fields. `warning` says why the task can't start now, such as "no agent has this label".
+        `warnings` lists the `mistakes`: likely errors in the task's definition.
         """
-        # A misspelt strategy also goes into `warning`, because older clients read only that field.
-        obstacle = self._confirmed_placement_warning(task) or strategy_warning(task)
+        # Older clients read only `warning`, so a typo in the name of the scheduling strategy goes there too.
+        warning = self._warning_if_no_agent_fits(task) or strategy_warning(task)
         fields: dict[str, Any] = {}
-        if obstacle:
-            fields["warning"] = obstacle
+        if warning:
+            fields["warning"] = warning
         return with_warnings(fields, mistakes)
 
-    def _confirmed_placement_warning(self, task: TaskSpec) -> str | None:
-        """Return why no agent can run the task now. Uses the list of agents that all requests share, if it exists."""
+    def _warning_if_no_agent_fits(self, task: TaskSpec) -> str | None:
+        """Return why no agent can run the task now; None if an agent can, or if that is unknown."""
+        # Fast path: the cached list of agents, which all requests share, has an agent that fits.
         if self.shared_placement_check and not self._why_no_agent_can_run(self.shared_placement_check, task):
             return None
-        # The shared list is cached, and a suitable agent may have joined since. So a warning needs our own list.
+        # The cache may lack an agent that has just joined, so check a fresh list before warning.
         return self.placement_warning(task)
 
     def receiver_warnings(self, *definitions: Mapping[str, Any]) -> list[str]:

@@ -57,7 +57,7 @@ class TaskWatcher(Generic[T]):
         """`read` returns the progress of each given task. `poll_interval` is in seconds."""
         self._read_progress = read
         self._clock = clock
-        self._poll_interval = poll_interval
+        self._shortest_interval = poll_interval
         self._changed = threading.Condition()
         self._waiting: dict[str, set[Waiter[T]]] = {}
         self._stopped = threading.Event()
@@ -95,6 +95,7 @@ class TaskWatcher(Generic[T]):
                 waiter.wakeup.set()
             elif self._thread is None:
                 # Start the thread only now, because a process that forks after its start would lose the thread.
+                # as_server: the thread acts with this process's own rights, not those of a request.
                 self._thread = threading.Thread(
                     target=as_server(self._poll_until_stopped), name="follower", daemon=True
                 )
@@ -107,9 +108,9 @@ class TaskWatcher(Generic[T]):
                 if not self._waiting[task_id]:
                     del self._waiting[task_id]
 
-    def _interval(self) -> float:
+    def _current_interval(self) -> float:
         """Return the seconds between two polls. The polling thread also calls this while it sleeps, to wake early."""
-        return self._poll_interval
+        return self._shortest_interval
 
     def _poll_until_stopped(self) -> None:
         """Poll the tasks that threads wait for, and sleep while there are none. This is the background thread."""
@@ -125,13 +126,14 @@ class TaskWatcher(Generic[T]):
                 self._clock.wait(self._stopped, RETRY_DELAY)
 
     def _sleep_until_next_poll(self) -> None:
-        """Sleep for the poll interval, or until `stop`. It sleeps in short steps, because the interval can shrink."""
+        """Sleep until the next poll is due, or until `stop` is called."""
         waited = 0.0
-        while waited < self._interval():
-            stopped = self._clock.wait(self._stopped, self._poll_interval)
+        # Sleep in short steps, because the interval shrinks if the store's change notifications stop working.
+        while waited < self._current_interval():
+            stopped = self._clock.wait(self._stopped, self._shortest_interval)
             if stopped:
                 return
-            waited += self._poll_interval
+            waited += self._shortest_interval
 
     def _poll_tasks(self) -> bool:
         """Read all awaited tasks, and wake the waiters of those that have changed. Returns False after an error."""
@@ -195,9 +197,9 @@ class HintedWatcher(TaskWatcher[Progress | None]):
             waiter.wakeup.wait(seconds)
         return waiter.newest
 
-    def _interval(self) -> float:
+    def _current_interval(self) -> float:
         """Return the seconds between two polls: more while the store's change notifications (hints) work."""
-        return POLL_INTERVAL_WITH_HINTS if self.hints.working else self._poll_interval
+        return POLL_INTERVAL_WITH_HINTS if self.hints.working else self._shortest_interval
 
 
 def _is_gone_or_final(progress: Progress | None) -> bool:

@@ -78,6 +78,7 @@ def get_task(context: Context, request: Request) -> Reply:
     read_current = partial(read_task, context, request.path["taskId"], log_bytes=request.query.logs)
     task = read_current()
     seconds = preferred_wait(request)
+    # `with_done_by` adds a note to a failed task if another run of its job has done the same work.
     if not seconds:
         return Reply(with_done_by(context, task))
     task = wait_for_task(context, request, task, seconds, read_current)
@@ -117,7 +118,7 @@ def list_tasks(context: Context, request: Request) -> Reply:
 
 def with_idempotency_key(submission: Submission, key: str) -> Submission:
     """Return the submission with an Idempotency-Key as its requestId, unless it has an id of its own. Internal."""
-    # Some clients send a new key with each try. The id in the body still finds the task then.
+    # The submission's own id takes priority, because some clients send a new key with each retry.
     if not key or submission.request_id or submission.task_id:
         return submission
     return submission.model_copy(update={"request_id": key})

@@ -73,7 +73,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
         self.handler.reply_deadline = math.inf
         self.handler.reply_timeout = self._connect_timeout()
         self._last_server = (host, address, port)
-        self._forget_outdated_zxid()
+        self._forget_last_transaction_after_outage()
         try:
             read_ms, write_ms = super()._connect(host, address, port)
         except (ConnectionDropped, KazooTimeoutError) as error:
@@ -81,17 +81,19 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
             raise
         self.client.connect_error = ""
         self.handler.reply_timeout = self._reply_timeout()
+        # Ping an idle connection after as long as we would wait for a reply.
         ping_interval_ms = 1000 * self._reply_timeout()
         # kazoo pings when half of its read timeout has passed, so that timeout must be twice our ping interval.
         return min(read_ms, 2 * ping_interval_ms), write_ms
 
     def _connect_timeout(self) -> float:
-        """Return how many seconds to wait for the next server. A new client leaves the first of several sooner."""
+        """Return how many seconds to wait for the server to which we are connecting."""
         if self._has_other_servers and self._last_server is None:
+            # This is our first try. Give up early, so that there is time left to try another server.
             return min(FIRST_SERVER_TIMEOUT, self._reply_timeout())
         return self._reply_timeout()
 
-    def _forget_outdated_zxid(self) -> None:
+    def _forget_last_transaction_after_outage(self) -> None:
         """Forget the id of the last transaction that we saw (zxid), if no server has replied for a whole session.
 
         A server silently refuses a client whose zxid is newer than its own. So a server that has lost its data would
@@ -163,7 +165,7 @@ class _Handler(SequentialThreadingHandler):  # type: ignore[misc]
 
     def create_connection(self, *args: Any, **options: Any) -> Any:
         """Connect, and trust only the CA file if there is one. kazoo would also trust this machine's CAs."""
-        # kazoo would wait for a whole session.
+        # kazoo's own connect timeout is as long as the session timeout, which is too long.
         options["timeout"] = self.reply_timeout
         if not (options.get("use_ssl") and options.get("ca")):
             return super().create_connection(*args, **options)

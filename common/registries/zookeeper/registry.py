@@ -99,15 +99,15 @@ class _Presence:
         self._registered_before = False
 
     def renew(self) -> float | None:
-        """Create this member's node if it is missing. Returns the monotonic time until which it certainly exists."""
-        # A new node is read again in the next round, because that read sets the watch on it.
+        """Ensure that our node exists. Returns until when it is valid (monotonic time), or None if it was taken."""
+        # After creating the node, the loop reads it again, because only a read sets the watch.
         while True:
             sent_at = self._clock.monotonic()
             session = self._client.session()
             node = self._client.read(self._path, self._watch)
-            # Until we have registered, a node of another process is only a leftover, which is replaced below.
+            # Before our first registration, another process's node is just a leftover. It is replaced below.
             if self._registered_before and node and self._belongs_to_other_boot(node):
-                # A newer process of this member has taken the node over, so we must not renew it.
+                # This member was started again, and the new process has taken the node.
                 return None
             if node and self._is_ours(node, session):
                 self._registered_before = True
@@ -127,17 +127,18 @@ class _Presence:
         return node.session_id == session.id and node.data == self._data
 
     def _belongs_to_other_boot(self, node: Node) -> bool:
-        """Return whether the node's info has another boot id than ours. An info without one does not count."""
+        """Return whether another process wrote the node. Each process gets a new boot id when it starts."""
+        # For a node without a boot id, the result is False.
         boot_id = decode(node.data).get("boot", self._boot_id)
         return bool(boot_id != self._boot_id)
 
     def _create_or_replace(self, node: Node | None) -> bool:
-        """Create or replace the node. Returns False if it was changed meanwhile."""
+        """Write the ZooKeeper node that registers this member. Returns False if another client interfered."""
         try:
             if node is None:
                 self._client.create(self._path, self._data)
             else:
-                # It belongs to an expired session or another boot, or was created by hand.
+                # The existing node is not ours: an expired session, another process or a person created it.
                 self._client.replace(self._path, self._data)
         except (NodeExistsError, NoNodeError):
             return False

@@ -35,8 +35,9 @@ class DirectExecutor:
     ) -> Any:
         """Send a command, and return its reply. Raises what redis-py raises.
 
-        `preceded_by` is a blocking command that is sent first, in the same round trip. The server runs `command` as
-        soon as that is done, whatever its reply. `meanwhile` is called while the server works, and again after a retry.
+        `preceded_by` is a blocking command that is sent first, in the same round trip. If it fails, the server still
+        runs `command`, and the error is raised afterwards.
+        `meanwhile` is called between sending and reading the reply. A retry calls it again.
         """
         commands = [preceded_by, command] if preceded_by else [command]
         replies = self.run_all(commands, meanwhile)
@@ -78,7 +79,7 @@ class DirectExecutor:
 
     @contextmanager
     def connection(self) -> Iterator[Any]:
-        """Lend a connection, for a command that is never repeated."""
+        """Lend a connection from the pool. Commands sent on it are not retried after a connection error."""
         connection = self.get_connection()
         try:
             yield connection

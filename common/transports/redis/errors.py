@@ -95,7 +95,7 @@ NEEDS_SCRIPTS = (
 _UNDECLARED_KEYS = re.compile("bad lua script for redis cluster|KEYS array|undeclared key")
 """How proxies and Dragonfly refuse such scripts. They have no error code for it."""
 
-_CODE = re.compile(rf"(?:^(?:ERR )?|: -)({'|'.join(ERROR_TABLE)})\b")
+_ERROR_CODE_PATTERN = re.compile(rf"(?:^(?:ERR )?|: -)({'|'.join(ERROR_TABLE)})\b")
 """At the start of an error, or where older servers quote it in that of a script."""
 _ADDED_TEXT = re.compile(r"^Command # \d+ .* caused error: |\.? script: \w+, on @\S+:\d+\.?$", re.DOTALL)
 """Text that redis-py and the server add to an error message, such as the command."""
@@ -115,7 +115,10 @@ _CODE_OF_CLASS: Mapping[type[Exception], str] = {
 
 
 def find_error_rule(error: Exception) -> ErrorRule | None:
-    """Return the refusal for an error, or None if the command may have been carried out."""
+    """Look up an error in ERROR_TABLE, which lists the errors with which Redis refuses a command.
+
+    Returns None for any other error, such as a timeout. In that case the command may have been carried out.
+    """
     # Errors of a pipeline begin with the command, which can have any text.
     text = str(error).rpartition("caused error: ")[2]
     if "max number of clients" in text:
@@ -125,7 +128,7 @@ def find_error_rule(error: Exception) -> ErrorRule | None:
     code = str(getattr(error, "status_code", ""))
     if code in ERROR_TABLE:
         return ERROR_TABLE[code]
-    if found := _CODE.search(text):
+    if found := _ERROR_CODE_PATTERN.search(text):
         return ERROR_TABLE[found[1]]
     if "invalid username-password" in text or "invalid password" in text:
         return ERROR_TABLE["WRONGPASS"]
@@ -137,7 +140,7 @@ def was_certainly_not_executed(error: Exception) -> bool:
     if _failed_to_connect(error):
         return True
     was_refused = find_error_rule(error) is not None
-    # Such a script may have written before it was refused.
+    # A Lua script can be denied a permission halfway through, after it has already written.
     return was_refused and not _script_lacked_permission(error)
 
 

@@ -16,8 +16,9 @@ def read_hashes(redis: Redis, keys: Sequence[str]) -> list[Any]:
         return []
     with redis_errors():
         if isinstance(redis, ReplicatedClient):
+            # Our own client can send the commands directly, which is faster than a pipeline of redis-py.
             replies = redis.execute_all([(b"HGETALL", as_bytes(key)) for key in keys])
-            # A client of the caller may use the older protocol, in which a hash is a list.
+            # With the older protocol RESP2, a hash arrives as a flat list: [field, value, field, value, ...].
             return [
                 dict(zip(reply[::2], reply[1::2], strict=True)) if type(reply) is list else reply for reply in replies
             ]

@@ -32,11 +32,11 @@ class KeyWatch:
         self._interruption = Interruption()
         self.has_notifications = False
         self._changed_keys: set[str] = set()
-        self._tracking_connection: Any = None
+        self._notification_connection: Any = None
         # The clients of fakeredis and of the simulation have no sockets, and the older protocol has no such messages.
         if isinstance(redis, ReplicatedClient) and str(redis.get_connection_kwargs().get("protocol")) == "3":
-            self._tracking_connection = redis.connection_pool.connection_class(**redis.get_connection_kwargs())
-        self.interrupt = self._interruption if self._tracking_connection else None
+            self._notification_connection = redis.connection_pool.connection_class(**redis.get_connection_kwargs())
+        self.interrupt = self._interruption if self._notification_connection else None
 
     def any_exists(self, keys: Sequence[str]) -> bool:
         with redis_errors():
@@ -56,32 +56,33 @@ class KeyWatch:
 
     def watch(self, keys: Collection[str]) -> None:
         """Ask for one notification for each key, at its next change. Further changes cost nothing."""
-        if keys and self._tracking_connection and self._clock.monotonic() >= self._retry_at:
+        if keys and self._notification_connection and self._clock.monotonic() >= self._retry_at:
             with self._disconnecting_on_error():
                 if not self.has_notifications:
-                    self._tracking_connection.send_command("CLIENT", "TRACKING", "ON")
-                    self._tracking_connection.read_response()
-                    on_invalidation(self._tracking_connection, self._changed_keys.update)
+                    self._notification_connection.send_command("CLIENT", "TRACKING", "ON")
+                    self._notification_connection.read_response()
+                    on_invalidation(self._notification_connection, self._changed_keys.update)
                 # A health check could reconnect, which would end the tracking unnoticed.
-                self._tracking_connection.send_command("EXISTS", *keys, check_health=False)
-                self._tracking_connection.read_response()
+                self._notification_connection.send_command("EXISTS", *keys, check_health=False)
+                self._notification_connection.read_response()
                 self.has_notifications = True
 
     def wait_for_changes(self, timeout: float) -> set[str]:
         """Wait for notifications, and return the changed keys. Returns at once if Redis sends no notifications."""
         if self.has_notifications:
             with self._disconnecting_on_error():
-                while self._tracking_connection.can_read(0 if self._changed_keys else timeout):
-                    self._tracking_connection.read_response(push_request=True)
+                while self._notification_connection.can_read(0 if self._changed_keys else timeout):
+                    self._notification_connection.read_response(push_request=True)
                     timeout = 0
         changed = set(self._changed_keys)
         self._changed_keys.clear()
         return changed
 
     def close(self) -> None:
+        """Stop receiving Redis's notifications about changed keys."""
         self.has_notifications = False
-        if self._tracking_connection:
-            self._tracking_connection.disconnect()
+        if self._notification_connection:
+            self._notification_connection.disconnect()
 
     @contextmanager
     def _disconnecting_on_error(self) -> Iterator[None]:
@@ -89,7 +90,7 @@ class KeyWatch:
 
         A Redis or socket error is not raised: the connection is closed, and is not opened again for a while.
         """
-        with self._interruption.allow_interrupting(self._tracking_connection):
+        with self._interruption.allow_interrupting(self._notification_connection):
             try:
                 yield
             except (RedisError, OSError) as error:

@@ -75,14 +75,16 @@ class ReplicatedClient(Redis):
     ) -> Any:
         """Run a command, and return its reply. A write returns only when the replicas have it.
 
-        `after` is a blocking command to run first. `meanwhile` is called while the server works, but only for
-        RAW_REPLY_COMMANDS. `within` makes a blocking command interruptible; its reply is then None.
+        The command runs after the blocking command `after`, if one is given.
+        `meanwhile` is called while the server works, but only for RAW_REPLY_COMMANDS.
+        `within` lets another thread interrupt a blocking command. An interrupted command returns None.
         """
         if within:
-            return self._run_in_context(args, within)
+            return self._run_interruptibly(args, within)
         name = args[0]
         # The option `keys` is only for redis-py's cache, which is not used.
         needs_no_conversion = name in RAW_REPLY_COMMANDS and (not options or options.keys() == {"keys"})
+        # redis-py sets `self.connection` only if the client has a single connection instead of using the pool.
         if needs_no_conversion and not self.connection:
             return self.direct_executor.run(args, after, meanwhile)
         if after:
@@ -95,9 +97,11 @@ class ReplicatedClient(Redis):
             return self._run_directly_and_convert(args, options)
         return super().execute_command(*args, **options)  # type: ignore[no-untyped-call]
 
-    def _run_in_context(self, command: Sequence[Any], context: Callable[[Any], AbstractContextManager[None]]) -> Any:
-        """Run a command once, inside `with context(connection)`. Returns None if the context swallows an error."""
-        with self.direct_executor.connection() as connection, context(connection):
+    def _run_interruptibly(
+        self, command: Sequence[Any], allow_interrupting: Callable[[Any], AbstractContextManager[None]]
+    ) -> Any:
+        """Run a blocking command that another thread may interrupt. Returns None if it was interrupted. No retries."""
+        with self.direct_executor.connection() as connection, allow_interrupting(connection):
             connection.send_command(*command)
             return connection.read_response()
         return None  # type: ignore[unreachable]

@@ -23,23 +23,24 @@ class Subscription:
         self._channel = channel
         self._clock = clock
         # The clients of fakeredis and of the simulation have no sockets.
-        self._has_socket = isinstance(redis, ReplicatedClient)
-        self._check_at = 0.0
+        self._uses_real_server = isinstance(redis, ReplicatedClient)
+        self._next_liveness_check_at = 0.0
         self.interrupt = Interruption()
 
     def receive(self, seconds: float) -> dict[str, Any] | None:
         """Wait for a message, or for a confirmation, whose type is "subscribe". Raises Unavailable."""
-        is_check = self._has_socket and self._clock.monotonic() >= self._check_at
+        is_liveness_check = self._uses_real_server and self._clock.monotonic() >= self._next_liveness_check_at
         message: dict[str, Any] | None = None
         with redis_errors():
-            if is_check or not self._pubsub.subscribed:
+            # Subscribing again works like a ping: a live server confirms it.
+            if is_liveness_check or not self._pubsub.subscribed:
                 self._pubsub.subscribe(self._channel)
             with self.interrupt.allow_interrupting(getattr(self._pubsub, "connection", None)):
-                message = self._pubsub.get_message(timeout=ANSWER_WITHIN if is_check else seconds)
+                message = self._pubsub.get_message(timeout=ANSWER_WITHIN if is_liveness_check else seconds)
         if message:
-            self._check_at = self._clock.monotonic() + CHECK_AFTER
-        elif is_check:
-            # The next call connects again, to the server that is the master then.
+            self._next_liveness_check_at = self._clock.monotonic() + CHECK_AFTER
+        elif is_liveness_check:
+            # The server did not confirm. The next call reconnects to the current master.
             self.close()
         return message
 

@@ -38,7 +38,7 @@ def ask() -> Iterator[Ask]:
 
 @pytest.fixture
 def no_polls(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(task_watcher.HintedWatcher, "_interval", lambda _: 3600.0)
+    monkeypatch.setattr(task_watcher.HintedWatcher, "_current_interval", lambda _: 3600.0)
     monkeypatch.setattr(output, "_next_rest", lambda *_, **__: 3600.0)
     monkeypatch.setattr(output, "FIRST_REST", 3600.0)
 
@@ -186,7 +186,7 @@ def test_waiting_needs_no_more_than_the_documented_redis_user_and_works_with_les
     own_redis: OwnRedis, ask: Ask, denied: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if denied == "-@pubsub":
-        monkeypatch.setattr(task_watcher.HintedWatcher, "_interval", lambda _: 3600.0)
+        monkeypatch.setattr(task_watcher.HintedWatcher, "_current_interval", lambda _: 3600.0)
     else:
         monkeypatch.setattr(task_watcher, "POLL_INTERVAL_WITH_HINTS", 3600.0)
     server = own_redis("--user", "dts", "on", ">secret", *RULES.split(), denied)
