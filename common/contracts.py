@@ -172,10 +172,10 @@ class Candidate:
 
     @property
     def room(self) -> int:
-        """Its free capacity: slots plus prefetch limit (`window`), minus tasks in flight (`held`). Can be negative."""
-        if self.shut:  # cordoned
+        """How many more tasks the agent can take. Negative if it has too many."""
+        if self.shut:  # cordoned: it gets no new tasks
             return 0
-        return self.slots + self.window - self.held
+        return self.slots + self.window - self.held  # slots + prefetch limit - tasks in flight
 
     @property
     def load(self) -> float:

@@ -155,12 +155,12 @@ def encode_finished(end: FinishedAttempt) -> dict[str, Any]:
 def decode_finished(record: Mapping[str, Any]) -> FinishedAttempt:
     """Convert the JSON object from `encode_finished` back to a finished attempt. Raises BadMessage."""
     try:
-        task = decode_attempt(record["of"])
+        attempt = decode_attempt(record["of"])  # the attempt that this is the result of
         result = _decode_result(record["result"])
-        log = LogChunk(task, _checked_int(record["offset"]), decode_log(record))
+        log = LogChunk(attempt, _checked_int(record["offset"]), decode_log(record))
         progress = decode_progress(record.get("progress"))
         seconds = float(record.get("seconds") or 0.0)
-        return FinishedAttempt(task, result, log, seconds, progress=progress)
+        return FinishedAttempt(attempt, result, log, seconds, progress=progress)
     except (ValueError, TypeError, KeyError, AttributeError) as error:
         raise BadMessage(f"not the end of an attempt: {error!r}") from error
 
@@ -230,10 +230,12 @@ def _encode_result(result: Result) -> dict[str, Any]:
 
 def _add_rare_fields(fields: dict[str, Any], result: Result) -> None:
     """Add a result's rare fields to its JSON object. Defaults are left out, to keep most messages short."""
+    # `background_ended` counts killed background processes. `whole` means that the output is not truncated.
     if result.background_ended or result.returned_json or not result.whole:
         fields.update(background_ended=result.background_ended, whole=result.whole, returned_json=result.returned_json)
     if not result.retryable:
         fields["retryable"] = False
+    # The gaps are the parts of the returned value that are masked or missing.
     if result.gaps_json:
         fields["gaps_json"] = result.gaps_json
     if result.has_artifacts:
@@ -260,9 +262,9 @@ def _decode_result(fields: Mapping[str, Any]) -> Result:
     exit_code = fields["exit_code"]
     if exit_code is not None:
         exit_code = _checked_int(exit_code)
-    # With `retry_after`, the agent appends a warning to the error, which applies only if the server ignores that field.
+    # The error may have a warning that old servers ignore `retry_after`. This server supports it, so remove that.
     error = remove_old_server_warning(str(fields["error"]), retry_after)
-    gaps_in_returned_value = str(fields.get("gaps_json", ""))
+    masked_or_missing_parts = str(fields.get("gaps_json", ""))
     return Result(
         status=status,
         reason=reason,
@@ -270,10 +272,10 @@ def _decode_result(fields: Mapping[str, Any]) -> Result:
         error=error,
         output=str(fields["output"]),
         output_bytes=_checked_int(fields["output_bytes"]),
-        proof=_decode_proof(fields.get("proof")),
-        background_ended=_checked_int(fields.get("background_ended", 0)),
+        proof=_decode_proof(fields.get("proof")),  # how the attempt's processes were terminated
+        background_ended=_checked_int(fields.get("background_ended", 0)),  # killed background processes
         returned_json=str(fields.get("returned_json", "")),
-        gaps_json=gaps_in_returned_value,
+        gaps_json=masked_or_missing_parts,  # of the returned value
         retryable=fields.get("retryable") is not False,
         has_artifacts=fields.get("has_artifacts") is True,
         warnings=warnings_of(fields),

@@ -127,11 +127,11 @@ def decode_order(raw: bytes) -> Order:
     if message_class is None:
         raise BadMessage(f"kind is {message.get('kind')!r}; this dts knows {', '.join(ORDERS)}")
     agent = message.get("agent")
-    boot = message.get("boot")
+    boot_id = message.get("boot")  # changes with each start of the agent
     tasks = message.get("tasks")
-    if not (isinstance(agent, str) and isinstance(boot, str) and isinstance(tasks, list)):
+    if not (isinstance(agent, str) and isinstance(boot_id, str) and isinstance(tasks, list)):
         raise BadMessage(f"a {message_class.kind} has an agent, a boot and a list of tasks")
-    return message_class(agent, boot, [_decode_numbered_attempt(task) for task in tasks])
+    return message_class(agent, boot_id, [_decode_numbered_attempt(task) for task in tasks])
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,8 +188,8 @@ class StatusUpdate:
         """Decode the message. Raises BadMessage with the reason."""
         message = _parse_message(raw)
         agent = message.get("agent")
-        boot = message.get("boot")
-        number = message.get("number")
+        boot = message.get("boot")  # an id that changes with each start of the agent
+        number = message.get("number")  # the sequence number of this update
         entries = message.get("updates")
         if not (isinstance(agent, str) and isinstance(boot, str) and type(number) is int and isinstance(entries, list)):
             raise BadMessage("a status update has an agent, a boot, a number and a list of updates")
@@ -292,10 +292,9 @@ class Heartbeat:
         return self.beside(self.cpu)
 
     def beside(self, cpu: float) -> float:
-        """Return the load from 0 to 1 that this agent would have if its machine's CPU usage were `cpu`.
+        """Return this agent's load from 0 to 1: the mean of `cpu` and the CPU usage of its own tasks.
 
-        The load is the mean of the CPU usage of the whole machine and that of this agent's own tasks. The second value
-        tells apart agents that share a machine.
+        `cpu` is the usage of the whole machine, including other agents that run beside this one.
         """
         # Rounding to steps of 0.2 and 0.1 makes similar loads equal, so that tasks still rotate among those agents.
         machine_usage = round(cpu * 5) / 5
@@ -383,6 +382,7 @@ def agent_loads(beats: Collection[Heartbeat]) -> dict[str, float]:
         starts_new_group = heartbeat.cpu > lowest_cpu_in_group + CPU_TOLERANCE
         if starts_new_group:
             lowest_cpu_in_group = heartbeat.cpu
+        # `beside` averages the given machine usage with the usage of the agent's own tasks.
         load_at_group_cpu = heartbeat.beside(lowest_cpu_in_group)
         loads[heartbeat.agent] = load_at_group_cpu
     return loads

@@ -58,11 +58,12 @@ class TaskOutput:
         self._lock = threading.Lock()
         self._limit = limit
         self._encoding = encoding
-        self._first_bytes = bytearray()
+        self._excerpt_start = bytearray()
         """A copy of the first KiB, for excerpts."""
         self._head = bytearray()
         """The part of the head that is still in memory. Older bytes are freed after they have been published."""
-        self._freed_head_bytes = 0
+        self._evicted_head_bytes = 0
+        """How many bytes of the head were published, and then removed from memory."""
         self._published_head_bytes = 0
         """How many bytes of the head `drain` has returned. This never splits a character."""
         self._tail: _Ring | None = None
@@ -151,13 +152,14 @@ class TaskOutput:
         """
         encoding = encoding or "utf-8"
         with self._lock:
-            fits_in_first_bytes = self._tail is None and self._total <= EXCERPT_HEAD
-            if fits_in_first_bytes:
-                return self._first_bytes.decode(encoding, "replace")
-            # Output beyond the size limit is dropped, except for its newest bytes, the tail.
+            is_short = self._tail is None and self._total <= EXCERPT_HEAD
+            if is_short:
+                return self._excerpt_start.decode(encoding, "replace")
+            # A log that exceeds its size limit is kept as: head, dropped bytes, tail.
+            # The excerpt is smaller still: the `beginning` and the `end` of what is kept.
             dropped_bytes, tail = self._read_tail()
             kept_bytes = self._head_length() + len(tail)
-            beginning = bytes(self._first_bytes)
+            beginning = bytes(self._excerpt_start)
             end = self._last_kept_bytes(EXCERPT_TAIL, tail, has_cut=dropped_bytes > 0)
         fits_in_excerpt = not dropped_bytes and kept_bytes <= EXCERPT_HEAD + EXCERPT_TAIL
         if fits_in_excerpt:
@@ -200,7 +202,7 @@ class TaskOutput:
         max_first_bytes = EXCERPT_HEAD - sum(MARK_WITHIN + len(part) for part in by_position.values())
         last = _trim_partial_start(rest[len(line) :][-EXCERPT_TAIL:])
         by_position[self._total - len(last)] = last
-        excerpt = _trim_partial_end(bytes(self._first_bytes[: min(max_first_bytes, *by_position)]))
+        excerpt = _trim_partial_end(bytes(self._excerpt_start[: min(max_first_bytes, *by_position)]))
         end = len(excerpt)
         for position, part in by_position.items():
             excerpt += truncation_marker(position - end).encode() + part
@@ -230,26 +232,28 @@ class TaskOutput:
 
     def _head_length(self) -> int:
         """Return the length of the head, including the bytes that were freed."""
-        return self._freed_head_bytes + len(self._head)
+        return self._evicted_head_bytes + len(self._head)
 
     def _undrained(self) -> bytes:
         """Return the bytes of the head that `drain` has not returned yet."""
-        return bytes(self._head[self._published_head_bytes - self._freed_head_bytes :])
+        return bytes(self._head[self._published_head_bytes - self._evicted_head_bytes :])
 
     def _free_drained_head(self) -> None:
         """Free the drained part of the head, except for the last SEARCHED bytes, which `failure_excerpt` reads."""
-        freeable = min(self._published_head_bytes - self._freed_head_bytes, len(self._head) - SEARCHED)
+        freeable = min(self._published_head_bytes - self._evicted_head_bytes, len(self._head) - SEARCHED)
         if freeable > 0:
             del self._head[:freeable]
-            self._freed_head_bytes += freeable
+            self._evicted_head_bytes += freeable
 
     def _fill_head(self, data: bytes) -> bytes:
         """Add data to the head, the first half of the log, until it is full. Returns the rest, for the tail."""
         head_limit = self._limit // 2
-        free_bytes = head_limit - self._freed_head_bytes - len(self._head)
+        # Bytes that were published and evicted from memory still count towards the limit.
+        free_bytes = head_limit - self._evicted_head_bytes - len(self._head)
         taken = data[:free_bytes]
-        if len(self._first_bytes) < EXCERPT_HEAD:
-            self._first_bytes += taken[: EXCERPT_HEAD - len(self._first_bytes)]
+        # Keep a separate copy of the first KiB for excerpts.
+        if len(self._excerpt_start) < EXCERPT_HEAD:
+            self._excerpt_start += taken[: EXCERPT_HEAD - len(self._excerpt_start)]
         self._head += taken
         if len(data) <= free_bytes:
             return b""

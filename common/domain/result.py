@@ -71,7 +71,11 @@ class TerminationProof:
         return max((count for name, count in self.signals if name == "KILL"), default=0)
 
     def record(self) -> dict[str, Any]:
-        """Return the proof as a JSON object for the task's history, without default values."""
+        """Return how an attempt's processes were terminated, as a JSON object for the task's history.
+
+        "by" is the mechanism, like "cgroup". "seconds" is the time from the first signal until no process was left.
+        "afterKill" is that time from the first SIGKILL. Default values are left out.
+        """
         document: dict[str, Any] = {"by": self.means}
         if not self.certain:
             document["certain"] = False

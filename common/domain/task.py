@@ -110,8 +110,8 @@ class Submission(RequestFields, TaskSpec):
 
     def digest(self) -> str:
         """Return a short hash of this request, by which the store recognizes a repeated submission in one project."""
-        # A task that is retried submits its child tasks again, perhaps with other files or another inherited priority.
-        # They must still count as repeats, so those two fields are reset before hashing.
+        # A retried parent task submits its child tasks again, perhaps with other files or another priority.
+        # These must count as repeats. So `_as_digested` returns a copy of the request without those differences.
         normalized_request, project_suffix = self._as_digested(self.task_id)
         return TaskSpec.digest(normalized_request) + project_suffix
 

@@ -122,7 +122,7 @@ class AssignOperations(BaseWriter):
         for deferral in deferrals:
             keys.append(self.keys.task(deferral.task_id))
             delay_ms = int(deferral.delay * 1000)
-            # With these ids, the reason can be translated.
+            # `why` is an English text that carries the translatable messages in it. Store their translation ids too.
             message_ids = encode_phrases(values_of(deferral.why))
             args += [deferral.task_id, delay_ms, deferral.why, message_ids]
         return Answer(self._scripts.call("defer", actor, keys, args))
@@ -130,8 +130,8 @@ class AssignOperations(BaseWriter):
     def park(self, deferrals: Sequence[Deferral], actor: str, epoch: int) -> tuple[Answer, list[str]]:
         """Move ready tasks that no agent can take now out of the queue, into wait queues, until `wake` is called.
 
-        Tasks with the same requirements share a wait queue, or several if large workflows take turns. Returns OK and
-        the names of the wait queues used, or FENCED if the caller is no longer the leader. Internal.
+        Tasks are grouped into wait queues by their requirements. Large workflows may get separate queues, for fairness.
+        Returns OK and the names of the queues used, or FENCED if the caller is no longer the leader. Internal.
         """
         encode_reason = cache(encode_wait_reason)
 

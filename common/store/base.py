@@ -148,9 +148,9 @@ class BaseReader:
             leases = pipe.execute()
         by_agent = {}
         for agent, lease in zip(agents, leases, strict=True):
-            # `unreadyId` has the message id with which the text in the field `unready` can be translated.
-            phrases = decode_phrases(lease.pop("unreadyId", ""))
-            by_agent[agent] = with_phrases(lease, phrases)
+            # A lease may say in English why its agent is not ready. Attach the translation id to that text.
+            translations = decode_phrases(lease.pop("unreadyId", ""))
+            by_agent[agent] = with_phrases(lease, translations)
         return by_agent
 
     def await_replicas(self) -> None:

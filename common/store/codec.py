@@ -71,11 +71,15 @@ def encode_submission(submission: Submission) -> list[str]:
 
 
 def decode_error(fields: Mapping[str, str]) -> str:
-    """Return the error of a task. If its message ids are stored, it is a Phrase, which can be translated. Internal."""
+    """Return the error text of a task. Internal.
+
+    If translation ids are stored with it, the text is a Phrase: a subclass of str that can be translated.
+    """
     error = fields.get("error", "")
     message_ids = fields.get("errorIds")
     if not message_ids:
         return error
+    # `str` leaves a Phrase unchanged.
     return str(with_phrases(error, decode_phrases(message_ids)))
 
 
@@ -93,13 +97,14 @@ def decode_task(fields: dict[str, str]) -> Task:
     try:
         truncated: tuple[str, ...] = ()
         # When many tasks are listed, the store shortens long values, and adds a field "truncated:<name>" for each.
-        if not fields.keys().isdisjoint(_TRUNCATION_MARKS):
-            truncated = tuple(name for mark, name in _TRUNCATION_MARKS.items() if mark in fields)
+        if not fields.keys().isdisjoint(_FIELD_BY_TRUNCATION_FLAG):
+            truncated = tuple(name for flag, name in _FIELD_BY_TRUNCATION_FLAG.items() if flag in fields)
+            # A shortened value may end in the middle of its JSON, so make it readable again.
             repaired = {name: _repair_cut_value(fields[name], is_json=_is_json(name, fields)) for name in truncated}
             fields = fields | repaired
         get = fields.get
         if get(store_hooks.SHARED):
-            # The values that the task shares with its workflow were not read.
+            # Parts of kwargs and env are stored with the task's workflow and were not read, so both are incomplete.
             truncated = tuple(dict.fromkeys((*truncated, "kwargs", "env")))
         task_id = fields["taskId"]
         status = STATUSES[fields["status"]]
@@ -145,7 +150,9 @@ def decode_task(fields: dict[str, str]) -> Task:
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {problems}") from error
 
 
-_TRUNCATION_MARKS = {f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")}
+_FIELD_BY_TRUNCATION_FLAG = {
+    f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")
+}
 """The fields that lists of tasks shorten, by the name of the field that marks them as shortened (summaries.lua)."""
 
 
@@ -172,12 +179,14 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         # If runs must not overlap, this is the earlier run that has to end first.
         earlier_run = fields.get("behind", "")
         return describe_dependency_wait(dependency_id, fields.get("workflow", ""), behind=earlier_run)
+    # An optional feature, such as approvals, may hold the task back.
     if reason := store_hooks.waiting_reason(fields):
         return reason
     if "limitedBy" in fields:
         return describe_limit_wait(fields["limitedBy"])
     try:
         because = json.loads(fields["waiting"])["because"]
+        # Attach the stored translation ids to the English text.
         return str(with_phrases(because, decode_phrases(fields.get("waitingIds"))))
     except (ValueError, KeyError, TypeError):
         return ""
@@ -199,6 +208,7 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
     If the values are invalid, defaults are used. Tasks with the same requirements share one `spec`, because creating a
     spec takes longer than everything else here.
     """
+    # `values` has three parts: the task's state; whether it is trusted, and its project; its requirements.
     state = values[:_TRUST_AND_PROJECT_START]
     status, attempt, created_at, updated_at, failures, lost, request_id, traceparent = state
     trust_and_project = store_hooks.decode_trust_and_project(
@@ -232,7 +242,8 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
 def _spec_without_content(requirements: tuple[str, ...]) -> TaskSpec:
     """Return a TaskSpec that has only what a task requires of its agent, and an empty command."""
     fields = {name: value for name, value in zip(_REQUIREMENT_FIELDS, requirements, strict=True) if value}
-    # The values of a task's parameters can be large, so the store keeps a copy without them for the scheduler.
+    # Placement needs to know which parameters are passed as files. "paramFiles" is a small copy of kwargs for that,
+    # without the values, which can be large.
     kwargs_without_values = fields.get("paramFiles", "")
     return _decode_spec({"content": "", "kwargs": kwargs_without_values, **fields})
 
@@ -327,10 +338,10 @@ def _decode_result(fields: dict[str, str], status: Status) -> Result:
     # After a cancel or a lost agent, the stored exception belongs to an earlier attempt, and is ignored.
     if reason == Reason.EXIT_CODE and fields.get("exception"):
         exception = exception_of(json.loads(fields["exception"]))
-    # Agents convert the output to UTF-8 when they report. If the agent was lost, it is still in the task's encoding.
+    # A lost agent could not convert the output to UTF-8. Such output does not count as complete (`whole`).
     has_unconverted_output = output_bytes and fields.get("outputEncoding") and reason == Reason.AGENT_LOST
     killed_background_processes = int(fields.get("backgroundEnded") or 0)
-    gaps_in_returned_value = fields.get("gaps", "")
+    masked_or_missing_parts = fields.get("gaps", "")
     if not status.final:
         # A task that waits for its next attempt shows the result of the last one.
         status = Status.FAILED
@@ -344,7 +355,7 @@ def _decode_result(fields: dict[str, str], status: Status) -> Result:
         whole=not has_unconverted_output and is_complete(output, output_bytes, output_limit),
         background_ended=killed_background_processes,
         returned_json=fields.get("returned", ""),
-        gaps_json=gaps_in_returned_value,
+        gaps_json=masked_or_missing_parts,  # of the returned value
         exception=exception,
     )
 

@@ -23,12 +23,15 @@ def relies_on_progress(spec: TaskSpec) -> bool:
 def encode_progress_argument(update: ProgressUpdate | None) -> str:
     """Convert a task's progress update to the JSON argument of a Redis script; '' for None.
 
-    If the agent has dropped a progress value for a flaw, such as being too long, the JSON has a warning for the user.
+    `update.flaw` says why the agent rejected a progress value, for example because it was too long. The JSON then has a
+    warning for the user.
     """
     if update is None:
         return ""
+    # The sequence number lets the store ignore an update that arrives late.
     fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}
     if flaw_message := FLAWS.get(update.flaw):
+        # Warnings are stored as JSON lines.
         fields["warning"] = json.dumps({"kind": DROPPED, "flaw": update.flaw, "message": flaw_message}) + "\n"
     return json.dumps(fields, ensure_ascii=False)
 

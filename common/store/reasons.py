@@ -16,13 +16,13 @@ from common.text.phrases import Phrase, decode_phrase, decode_phrases, encode_ph
 def encode_placement_reason_id(why: str) -> bytes:
     """Return what is needed to translate the reason why a task got its agent: a message id and its values, as JSON.
 
-    `why` is the scheduler's explanation. It may be a Phrase, a str that carries values; the first value is the reason.
-    The result is empty if there is no such reason, or if it has no message id.
+    `why` is the scheduler's whole explanation, formatted from a template. The template's first value is the reason.
+    The result is empty if `why` is plain text, or if the reason has no message id.
     """
-    attached_values = values_of(why)
-    if not attached_values:
+    template_values = values_of(why)
+    if not template_values:
         return b""
-    reason = attached_values[0]
+    reason = template_values[0]
     if not id_of(reason):
         return b""
     _english, *id_and_values = reason.encoded()
@@ -51,12 +51,14 @@ def decode_entry(text: str | bytes) -> dict[str, Any]:
     A text that is stored with a message id becomes a Phrase: a str that can be translated.
     """
     entry: dict[str, Any] = json.loads(text)
+    # "reason" is the cause of the event.
     if "reasonId" in entry:
         entry["reason"] = decode_phrase([entry["reason"], *entry.pop("reasonId")])
+    # "why" explains the scheduler's choice of an agent: a sentence ("because"), and the agents that it compared.
     if "whyId" in entry:
         placement = entry["why"]
         placement["because"] = decode_phrase([placement["because"], *entry.pop("whyId")])
-        # Each candidate agent has a text like "3/4 busy 50%". To save space, that is stored without its message id.
+        # A load like "3/4 busy 50%" is stored without a message id, to save space. Add the id here.
         placement["candidates"] = {agent: translatable_load(load) for agent, load in placement["candidates"].items()}
     return entry
 
@@ -78,9 +80,10 @@ def decode_quota_reason(encoded: str) -> str:
 def raise_if_refused(answer: str | list[str]) -> str:
     """Return a script's answer unchanged, unless it is a refusal.
 
-    Raises QueueFull if a quota is reached, and InvalidTask for a retry in a workflow step that has stopped.
+    Raises QueueFull if a quota is reached. Raises InvalidTask if a retried task would be skipped, because another task
+    of the same workflow step has stopped that step.
     """
-    # A refusal is a list of its kind and a detail. All other answers are plain text.
+    # A refusal is [kind, detail]. The detail is the id of that other task, or describes the quota.
     if not isinstance(answer, list):
         return answer
     kind = answer[0]

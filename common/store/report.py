@@ -31,8 +31,8 @@ class ReportOperations(BaseWriter):
     ) -> list[tuple[Answer, Status | None]]:
         """Store the results of attempts: RUNNING -> a final status, or PENDING if a retry is left.
 
-        Returns the answer and the new status for each attempt. `start_is_unrecorded` says that agents don't ask the
-        store before they start an attempt, so that a result also means that the attempt has started.
+        Returns the store's reply (like OK) and the task's new status for each attempt. `actor` names the caller in the
+        task's history. Set `start_is_unrecorded` if the store may not know yet that the attempts have started.
         """
         keys, args = self._encode_report_header()
         items = (self._encode_result(finished, start_is_unrecorded=start_is_unrecorded) for finished in results)
@@ -75,8 +75,8 @@ class ReportOperations(BaseWriter):
     def record_applied_updates(self, numbers: Mapping[str, tuple[str, int]], refused: Mapping[Answer, int]) -> None:
         """Record which status updates a task-manager has applied, and how many the store has refused.
 
-        `numbers` has the boot id and the sequence number of each agent's newest applied update. `refused` has the
-        count for each answer.
+        `numbers` maps each agent to (boot id, sequence number) of its newest applied update.
+        `refused` maps each reason for a refusal, like STALE_STATE, to the number of refused updates.
         """
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             if numbers:
@@ -99,13 +99,13 @@ class ReportOperations(BaseWriter):
         result = finished.result
         exit_code = "" if result.exit_code is None else result.exit_code
         retry_budget = _encode_retry_budget(result)
-        # The jitter varies the wait before the next attempt, so a final result needs none.
+        # Only a result that may be retried has a retry budget. The jitter varies the wait before that retry.
         jitter = self._jitter() if retry_budget else ""
         termination_proof = to_json(result.proof.record()).decode() if result.proof else ""
         # If the store may have no record of the attempt's start, it computes the start time from this value.
         ms_since_start = milliseconds(finished.seconds) if start_is_unrecorded else ""
         killed_background_processes = result.background_ended or ""
-        gaps_in_returned_value = result.gaps_json
+        masked_or_missing_parts = result.gaps_json  # of the returned value
         has_artifacts = "1" if result.has_artifacts else ""
         exception = to_json(result.exception).decode() if result.exception else ""
         warnings = ""
@@ -125,7 +125,7 @@ class ReportOperations(BaseWriter):
             result.status, result.reason or "", exit_code, result.error, result.output, result.output_bytes,
             retry_budget, jitter, finished.log.offset, as_bytes(finished.log.text),
             termination_proof, ms_since_start, killed_background_processes, result.returned_json, has_artifacts,
-            warnings, duration_ms, exception, gaps_in_returned_value, encode_progress_argument(finished.progress),
+            warnings, duration_ms, exception, masked_or_missing_parts, encode_progress_argument(finished.progress),
         ]  # fmt: skip
         return keys, args
 
@@ -141,18 +141,20 @@ def decode_reports(answers: Iterable[Sequence[str]]) -> list[tuple[Answer, Statu
 
 
 def _encode_retry_budget(result: Result) -> str:
-    """Return which retry budget this result uses, as an argument for the Redis script; '' if the result is final.
+    """Return which retry budget this result uses, as an argument for the Redis script.
 
-    "retries" is the budget for the task's own failures, and "lost" the one for failures of its agents. With "none", the
-    task runs again without using either.
+    - "retries": the task itself failed.
+    - "lost": its agent failed.
+    - "none": the agent gave the task back, so it runs again without using a budget.
+    - "": the result is final, and the task does not run again.
     """
     if not result.reason:
         return ""
-    uses_a_retry = result.charged
-    if uses_a_retry and result.retry_after:
+    is_retryable_task_failure = result.charged
+    if is_retryable_task_failure and result.retry_after:
         # The task has chosen the time of its retry. That is appended here, as another argument would slow every report.
         return f"retries {to_json(result.retry_after.document()).decode()}"
-    if uses_a_retry:
+    if is_retryable_task_failure:
         return "retries"
     if result.reason in ("AGENT_ERROR", "AGENT_LOST"):
         return "lost"

@@ -134,8 +134,8 @@ class StartOperations(ReportOperations):
     ) -> list[Grant]:
         """Run the script `start`, which grants or refuses each attempt.
 
-        By default, the grants have only the answers. With a number for `max_bytes`, they also have the fields of their
-        tasks. Once the large values among those fields reach `max_bytes`, the remaining attempts get the answer FULL.
+        Without `max_bytes`, each Grant has only the script's answer. With it, each Grant also has its task's fields.
+        `max_bytes` limits the total size of the large fields: attempts beyond that limit get the answer FULL.
         """
         keys, args = self._encode_start_header(agent, boot_id, max_bytes)
         replies = self._call_in_batches("start", agent, keys, args, map(self._encode_start, attempts))

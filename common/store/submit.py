@@ -147,7 +147,7 @@ class SubmitOperations(BaseWriter):
     def _encode_fields(self, submission: Submission) -> list[str]:
         """Return the field names and values for the Redis hash of a new task that is not part of a workflow."""
         fields = encode_submission(submission)
-        # If the task does not say whom to notify when it ends, extra fields send that message to the default receiver.
+        # A task can name who is notified when it ends. If it names nobody, add the server's default, if there is one.
         has_default_receiver = self._limits.notified
         notifies_of_success = self._limits.notified_of_success
         fields += store_hooks.default_notification_fields(

@@ -99,9 +99,11 @@ class ControlMessageListener(Service):
                 self.draining.clear()
                 if log.isEnabledFor(logging.DEBUG):
                     log.debug("assigned", extra=task_fields(message.tasks))
+                # If too many attempts wait, the dispatch is dropped. The leader will send it again.
                 if len(self._assigned) < MAX_WAITING_ATTEMPTS:
+                    # `add` skips and returns the attempts that this agent has given back to the leader earlier.
                     already_released = self._assigned.add(message.tasks)
-                    # The leader may not know yet that the agent has released these.
+                    # The leader still sends them, so report again that they were given back.
                     if already_released:
                         self._report.returned(already_released)
             case Cancel():
@@ -163,7 +165,7 @@ class BusReport:
     def finished(self, ends: Sequence[FinishedAttempt]) -> None:
         """Send the results of finished attempts. Long output goes first, in messages of its own."""
         long_output, results = split_output(ends)
-        # Record whether sending works. That also counts for starts, because unsent starts go with their results.
+        # Track whether this send fails. A result also reports its attempt's start, so track it for both kinds.
         with self._outage_tracker.record_outcome("results"), self._outage_tracker.record_outcome("starts"):
             self.logs(long_output)
             self._send([self._updates_for_result(finished) for finished in results])

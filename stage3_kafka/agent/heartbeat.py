@@ -93,7 +93,10 @@ class LoadMeter:
         return cpu_seconds
 
     def _belongs_to_task(self, pid: int) -> bool:
-        """Return whether this descendant process belongs to a task. With a boot id, its environment must have it."""
+        """Return whether this descendant of the agent belongs to a task.
+
+        Tasks inherit the agent's boot id in the variable DTS_BOOT. Without a boot id, every descendant counts.
+        """
         if pid == os.getpid():
             return False
         return not self._boot_id or has_variables(pid, {"DTS_BOOT": self._boot_id})

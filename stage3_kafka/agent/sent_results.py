@@ -85,8 +85,9 @@ class SentResults:
             self._rotate_files()
 
     def _truncate_unneeded_files(self) -> None:
-        """Empty each file in which all results have been forgotten."""
+        """Empty each spool file once all its results have reached the store (Redis)."""
         for file in self._files:
+            # `_results` has only the results that still wait for the store.
             file.pending_keys.intersection_update(self._results)
             if not file.pending_keys:
                 file.spool.mark_all_stored()

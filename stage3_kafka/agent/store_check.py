@@ -31,17 +31,17 @@ class StoreCheck:
         self._store = TaskStore(redis, keys)
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, dict[str, str]]]:
-        """Check which attempts may start. Returns an answer and the fields of the task's hash for each attempt.
+        """Ask the store which attempts may start. This only reads, and does not mark them as started.
 
-        The answer is OK if the attempt is assigned to this boot and has not started.
+        Returns an answer and the task's stored fields for each attempt. The answer is OK if the attempt is assigned to
+        this agent process (`boot_id`) and has not started.
         """
         answers = self._read_and_check(attempts)
         startable = [fields for answer, fields in answers if answer is Answer.OK]
-        # Most tasks are complete as read. Others lack the results of dependencies, or values shared with a workflow.
+        # Most tasks need no more data. Some need their dependencies' results ("needs") or workflow's values (SHARED).
         if not any(fields.get("needs") or fields.get(SHARED) for fields in startable):
             return answers
-        # Reading the dependencies takes more requests, and seconds if a reply is lost. The tasks may be cancelled in
-        # that time, so they are read again afterwards.
+        # Add that data to `fields` in place. This can take seconds, in which a task may be cancelled. So check again.
         self._store.add_dependency_results(startable)
         second_answers = self._read_and_check(attempts)
         checked = []

@@ -88,25 +88,27 @@ class Manager(Service):
                     self._queue.reject(message, str(error))
 
     def _apply(self, updates: Sequence[StatusUpdate]) -> None:
-        """Store the starts, releases and results in these updates, and then each agent's last update number."""
+        """Write the agents' reports to the store: attempts that started, were returned unstarted, or finished.
+
+        Each status update is a numbered batch of reports from one agent.
+        """
         reports = [report for update in updates for report in update.updates]
         results = [report for report in reports if isinstance(report, FinishedAttempt)]
         starts = [report for report in reports if isinstance(report, StartedAttempt)]
-        released = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
+        returned = [report.task for report in reports if isinstance(report, ReturnedAttempt)]
         # A result also reports the start.
         attempts_with_result = {_id_and_attempt(finished.task) for finished in results}
         starts = [start for start in starts if _id_and_attempt(start.task) not in attempts_with_result]
         refusal_counts: Counter[Answer] = Counter()
         if starts:
             self._store_starts(starts, refusal_counts)
-        # Apply released attempts before results: an agent that doesn't know whether an attempt was granted sends both,
-        # in this order.
-        if released:
-            self._store_releases(released)
+        # An agent that is unsure whether it was allowed to start an attempt first returns it, then sends a result.
+        # Keep that order.
+        if returned:
+            self._store_releases(returned)
         if results:
             self._store_results(results, refusal_counts)
-        # Store the numbers of the updates last, because a running task counts as lost if its agent no longer has it and
-        # all updates of that agent are stored.
+        # The update numbers come last. They tell the leader that no result is pending, so it may requeue missing tasks.
         self._store.record_applied_updates(
             {update.agent: (update.boot, update.number) for update in updates}, refusal_counts
         )

@@ -69,43 +69,44 @@ class BusDelayCheck(Service):
     def __init__(
         self, status: Queue[StatusUpdate], store: TaskReader, heartbeats: HeartbeatReader, sender: str, clock: Clock
     ) -> None:
-        """Set up a check that sends numbered, empty updates through the queue `status`, to find out if it is delayed.
+        """Set up a check for delays in the queue `status`. It sends markers: numbered, empty test messages.
 
-        `sender` identifies this leader's term in those updates.
+        `sender` is the sender id in the markers. It differs for each term of a leader.
         """
         self._status_queue = status
         self._store = store
         self._heartbeats = heartbeats
-        self._leader_id = sender
+        self._term_id = sender
         self._clock = clock
         self._lock = threading.Lock()
         self._probes: dict[_ProbeKey, _Probe] = {}
-        """One test of the queue for each agent or attempt whose report is missing."""
+        """The tests in progress: one for each agent or attempt whose report is missing."""
         self._last_marker_number = 0
-        """The number of the last empty update."""
         self.wakeup: threading.Event = threading.Event()
+        """Wakes this service when a new test begins."""
 
     def without_bus_delay(self, suspects: Sequence[Suspect]) -> list[Suspect]:
-        """Return these late agents or tasks, without those whose lateness may be the message bus's fault.
+        """Return the late agents or tasks for which a delay of the message bus is ruled out.
 
-        The bus is ruled out once several test messages have passed through the same queue as the agent's reports.
+        It is ruled out once several test messages have passed through the same queue as the agent's reports.
         """
         if not suspects:
             return []
         agents = {suspect.agent for suspect in suspects}
-        agents_without_bus = self._heartbeats.agents_without_bus(agents)
-        leases = self._store.leases(agents - agents_without_bus)
+        direct_agents = self._heartbeats.agents_without_bus(agents)
+        leases = self._store.leases(agents - direct_agents)
         confirmed = []
         for suspect in suspects:
-            if suspect.agent in agents_without_bus:
+            if suspect.agent in direct_agents:
                 # This agent sends its reports another way, so the bus can't have delayed them.
                 confirmed.append(suspect)
                 continue
             attempt = (suspect.task_id, suspect.attempt) if isinstance(suspect, Task) else None
             key = _ProbeKey(suspect.agent, suspect.boot, attempt)
+            # In the field "unready" of its lease, an agent stores why it can't work.
             agent_cannot_reach_bus = leases[suspect.agent].get("unready") == CANT_SEND
             if agent_cannot_reach_bus or not self._heartbeats.is_bus_delivering():
-                # Test messages could pass despite these faults, so the test begins again when the faults are over.
+                # The bus is at fault. Discard the test's progress, so that it starts over after the outage.
                 with self._lock:
                     self._probes.pop(key, None)
             elif self._has_completed_round_trips(key, REQUIRED_ROUND_TRIPS):
@@ -115,13 +116,13 @@ class BusDelayCheck(Service):
     def without_pending_results(self, tasks: Sequence[Task]) -> list[Task]:
         """Return the tasks for which no more reports are expected. The boots of all given tasks must be gone."""
         agents = {task.agent for task in tasks}
-        agents_without_bus = self._heartbeats.agents_without_bus(agents)
+        direct_agents = self._heartbeats.agents_without_bus(agents)
         leases = self._store.leases(agents)
         beats = self._heartbeats.fresh_heartbeats()
         without_pending = []
         undecided = []
         for task in tasks:
-            if task.agent in agents_without_bus:
+            if task.agent in direct_agents:
                 without_pending.append(task)
                 continue
             # A boot that is gone sends nothing more, so one marker is enough.
@@ -139,9 +140,9 @@ class BusDelayCheck(Service):
         return without_pending + self.without_bus_delay(undecided)
 
     def step(self) -> float:
-        """Test whether the reports of late agents can arrive, by sending markers (empty updates) through their queue.
+        """Send markers (test messages) through the status queue of each late agent, and count those that arrive.
 
-        Each marker that a task-manager has stored counts as one round trip, and is followed by the next marker.
+        A marker that reaches the store counts as one round trip. After a pause, the next marker is sent.
         """
         now = self._clock.monotonic()
         with self._lock:
@@ -158,25 +159,27 @@ class BusDelayCheck(Service):
                 probe.awaited_number = 0
                 probe.next_send_at = now + ROUND_TRIP_PAUSE
             elif now >= probe.next_send_at:
+                # When resending, keep waiting for the first number: that marker or any later one completes the trip.
                 probe.awaited_number = probe.awaited_number or self._last_marker_number
                 probe.next_send_at = now + MARKER_RESEND_INTERVAL
                 due_agents.add(agent)
         if due_agents:
+            # The prefix MARKER keeps the markers apart from the agent's own updates.
             self._status_queue.put(
                 [
-                    StatusUpdate(MARKER + agent, self._leader_id, self._last_marker_number, ())
+                    StatusUpdate(MARKER + agent, self._term_id, self._last_marker_number, ())
                     for agent in sorted(due_agents)
                 ]
             )
         return CHECK_INTERVAL
 
     def _is_marker_stored(self, agent: str, number: int, last_stored_updates: Mapping[str, tuple[str, int]]) -> bool:
-        """Return whether the test message with this number, or a later one, has passed the agent's queue."""
+        """Return whether the marker (a test message) with this number, or a later one, has reached the store."""
         was_sent = number > 0
-        # The prefix keeps test messages apart from the agent's own updates.
+        # The store has the last update of each sender. An agent's markers use the sender name MARKER + agent.
         sent_by, stored_number = last_stored_updates.get(MARKER + agent, ("", 0))
         # Each leader counts from 1, so the number of an earlier leader proves nothing.
-        return was_sent and sent_by == self._leader_id and stored_number >= number
+        return was_sent and sent_by == self._term_id and stored_number >= number
 
     def _has_completed_round_trips(self, key: _ProbeKey, required: int) -> bool:
         """Return whether `required` test messages have passed through the agent's queue to the store.
@@ -187,13 +190,14 @@ class BusDelayCheck(Service):
         with self._lock:
             probe = self._probes.get(key)
             if probe is None or now >= probe.expires_at:
+                # `is_gone` means that the agent's process has ended or lost its lease.
                 if key.is_gone:
                     log.info("waiting for the last reports of %s, which is gone", key.agent)
                 probe = _Probe()
                 self._probes[key] = probe
                 self.wakeup.set()
             if probe.is_running:
-                # Only an unfinished probe is kept alive, so that the result of a finished one expires.
+                # Extend the expiry only while the test runs. A finished test expires, and is then repeated.
                 probe.expires_at = now + PROBE_TTL
             is_complete = probe.round_trips >= required
             probe.is_running = not is_complete

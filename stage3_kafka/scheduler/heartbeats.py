@@ -150,14 +150,14 @@ def _build_test_heartbeat(name: str, boot_id: str, number: int) -> Heartbeat:
         agent=name,
         boot=boot_id,
         number=number,
-        told=0,
+        told=0,  # the number of the last status update
         running=0,
         free=0,
         cpu=0.0,
-        own=0.0,
+        own=0.0,  # the CPU usage of the agent's tasks
         memory=0.0,
         idle=0.0,
         draining=False,
         waiting=frozenset(),
-        held=frozenset(),
+        held=frozenset(),  # the attempts in flight
     )

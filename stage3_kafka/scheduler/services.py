@@ -14,7 +14,7 @@ from stage3_kafka.scheduler.scans.silent_agents import SilentAgentScan
 
 IDLE_SCAN_INTERVAL = 2.0
 """Seconds between two steps of a scan while the system is idle."""
-_KEEP_OWN_INTERVAL = 0
+_NO_IDLE_SLOWDOWN = 0
 """The idle interval of a scan that does not slow down. In an idle standalone server, it still sleeps."""
 
 
@@ -40,6 +40,8 @@ def bus_services(
         store, term, heartbeats, agents=live.agents, clock=clock, without_bus_delay=delay_check.without_bus_delay
     )
     return [
+        # The services that every leader runs. The callbacks keep them from requeuing a task whose start or result is
+        # still on the bus.
         *leader.create_services(
             term,
             live,
@@ -51,8 +53,9 @@ def bus_services(
         delay_check,
         leader.slow_when_idle(heartbeats, heartbeat_idle_interval),
         leader.slow_when_idle(QueueWarmer(sender, agents=live.agents), IDLE_SCAN_INTERVAL),
-        leader.slow_when_idle(reconciliation, _KEEP_OWN_INTERVAL),
+        leader.slow_when_idle(reconciliation, _NO_IDLE_SLOWDOWN),
         leader.slow_when_idle(CommandSender(store, sender, heartbeats, clock), IDLE_SCAN_INTERVAL),
         leader.slow_when_idle(silent_agents, IDLE_SCAN_INTERVAL),
+        # Deletes an agent's queue once the agent has been gone for `settings.forget` seconds.
         QueueJanitor(resources.bus, store, agents=live.agents, delete_after=resources.settings.forget, clock=clock),
     ]

@@ -103,7 +103,8 @@ class KafkaBus:
     def destinations(self) -> Sequence[str]:
         """Return the agents that have an inbox topic.
 
-        Topics that Kafka's operator manages are left out, so that the leader does not delete them.
+        The leader uses this list to delete the topics of agents that are gone. So it has only the topics that dts is
+        permitted to delete and create again.
         """
         prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         return [

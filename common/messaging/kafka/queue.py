@@ -205,7 +205,8 @@ class KafkaQueue(Generic[T]):
 
     def _read_positions(self, consumer: Consumer) -> dict[TopicPartition, int | None]:
         """Return the next offset to read in each partition with unacknowledged messages, or None after a timeout."""
-        # The offsets of taken messages won't do: another consumer may have had the partition since, and committed more.
+        # Ask the consumer instead of using the last offset taken here. After a rebalance, another consumer may have
+        # committed a later offset.
         timeout_ms = int(REQUEST_TIMEOUT * 1000)
         return {
             partition: consumer.position(partition, timeout_ms=timeout_ms) for partition in self._unacked_partitions
@@ -241,7 +242,7 @@ class KafkaQueue(Generic[T]):
     def _set_start_offset(self, consumer: Consumer) -> None:
         """Set where the consumer begins: at its group's committed offset, or without a group at the topic's end."""
         if self._shared:
-            # Kafka assigns the partitions, and sets their offsets.
+            # Several consumers share the topic, so Kafka assigns the partitions and sets their offsets.
             consumer.subscribe([self._topic_name])
             return
         timeout_ms = int(REQUEST_TIMEOUT * 1000)
@@ -255,6 +256,7 @@ class KafkaQueue(Generic[T]):
             committed = consumer.committed(partition, metadata=True, timeout_ms=timeout_ms)
             if committed is not None and committed.offset >= 0:
                 self._committed_offsets[partition] = committed.offset
+                # The commit's metadata lists later messages that are already acknowledged. They will be skipped.
                 self._acked_ahead[partition] = decode_acked_offsets(committed.metadata)
                 consumer.seek(partition, committed.offset)
             else:

@@ -56,6 +56,7 @@ class RedisListQueue(Generic[T]):
         encode: Callable[[T], str | bytes],
         decode: Callable[[bytes], T],
     ) -> None:
+        """Set up one consumer of the Redis list `name`. Taken messages stay in Redis until they are acknowledged."""
         self._redis = redis
         self._blocking = BlockingCommands(redis)
         self.interrupt = self._blocking.interrupt
@@ -64,7 +65,8 @@ class RedisListQueue(Generic[T]):
         self._name = name
         self._consumer = consumer
         self._ids = ids
-        self._moving_key = keys.moving(name, consumer)
+        self._staging_list_key = keys.moving(name, consumer)
+        """A blocking wait moves a message to this list. It stays there until it gets an id and is in flight."""
         self._in_flight_key = keys.in_flight_messages(name, consumer)
         self._dead_letter_key = keys.dead_letters(name)
         self._encode = encode
@@ -73,8 +75,8 @@ class RedisListQueue(Generic[T]):
         """Messages that were taken and not acknowledged: id -> original body."""
         self._to_redeliver: list[tuple[str, str]] = []
         """In-flight messages to deliver again."""
-        # A new handle does not know which messages are in flight, nor does this one after a lost reply.
         self._needs_recovery = True
+        """Whether to read the in-flight messages from Redis again: at the start, and after a lost reply."""
         self._was_empty = False
         """Whether the last wait ended without a message. Then `take` waits first, and reads afterwards."""
         self._batch_size = MIN_BATCH_SIZE
@@ -129,8 +131,8 @@ class RedisListQueue(Generic[T]):
     def _should_skip_ack(self) -> bool:
         """Return whether `ack` can save its request to Redis, because there is nothing to acknowledge.
 
-        Every few times the request is made anyway, because its reply reveals messages that were taken but never
-        arrived.
+        Every few calls, `ack` must ask Redis anyway. It then counts the in-flight messages there, to detect those that
+        were lost on the way to this consumer.
         """
         if self._unacked:
             self._empty_acks = 0
@@ -164,12 +166,13 @@ class RedisListQueue(Generic[T]):
             self._to_redeliver = self._to_redeliver[limit:]
             return redelivered
         taken: list[tuple[str, str]] = []
-        # Each request brings ids for its messages. Creating `limit` ids is slow, so the batches begin small and grow.
+        # Messages in the list have no ids. This client generates ids, and the script assigns them to the messages.
+        # Generating `limit` ids at once is slow, so the batches begin small and grow.
         batch_size = self._batch_size
         while len(taken) < limit:
             ids = self._ids.batch(min(batch_size, limit - len(taken)))
             ids_and_bodies = self._scripts.call(
-                "take", self._consumer, [self._name, self._moving_key, self._in_flight_key], ids
+                "take", self._consumer, [self._name, self._staging_list_key, self._in_flight_key], ids
             )
             taken += zip(ids_and_bodies[::2], ids_and_bodies[1::2], strict=True)
             is_list_empty = len(ids_and_bodies) < 2 * len(ids)
@@ -180,15 +183,15 @@ class RedisListQueue(Generic[T]):
         return taken
 
     def _wait_for_message(self, timeout: float) -> bool:
-        """Block until a message arrives, and return whether one did. Redis moves it to this consumer's own list."""
+        """Block until a message arrives, and return whether one did. Redis moves it to the staging list."""
         if timeout <= 0:
             return False
         with redis_errors():
-            moved = self._blocking.move(self._name, self._moving_key, min(timeout, LONGEST_BLOCK))
+            moved = self._blocking.move(self._name, self._staging_list_key, min(timeout, LONGEST_BLOCK))
             if moved is None and timeout > SHORT_WAIT_TIMEOUT:
-                # This process may have replaced a frozen one, whose blocking command is still open in Redis. That
-                # command may have moved a message to the same list meanwhile.
-                return bool(self._redis.exists(self._moving_key))
+                # A hung predecessor of this process may still have a blocking move open in Redis, and so may have put
+                # a message into the staging list. A short wait skips this check to save a request.
+                return bool(self._redis.exists(self._staging_list_key))
         return moved is not None
 
     def _decode_messages(self, taken: list[tuple[str, str]]) -> list[Message[T]]:
@@ -233,7 +236,7 @@ class RedisListQueue(Generic[T]):
         except CorruptTask as error:
             expected_types = {
                 self._name: "list",
-                self._moving_key: "list",
+                self._staging_list_key: "list",
                 self._in_flight_key: "hash",
                 self._dead_letter_key: "list",
             }

@@ -205,6 +205,8 @@ class KafkaConnections:
             return
         broker = self._servers[0]
         with self.admin() as admin:
+            # Kafka refuses a name that differs from an existing one only in "." and "_".
+            # Such a topic gets its fallback name, which `actual_name` returns from then on.
             if any(topic.fallback_name for topic in unchecked):
                 self._actual_names |= _fallback_names(unchecked, admin.list_topics())
             names = [self.actual_name(topic) for topic in unchecked]

@@ -114,12 +114,13 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         """Finish an unfinished join of the consumer group, then poll. Returns no records while the join goes on."""
         coordinator = self._coordinator
         if coordinator is not None and coordinator._join_task is not None:  # noqa: SLF001
-            # kafka-python handles the reply to a join request only while it believes that it needs to join.
+            # kafka-python ignores the reply to a join request unless its rejoin flag is set. So set the flag.
             if not coordinator.need_rejoin():
                 coordinator.request_rejoin()
+            # Wait for the reply in kafka-python's event loop.
             self._net.run(self._resume_join, coordinator, max(timeout_ms, MIN_GROUP_WAIT_MS))
             if coordinator._join_task is not None:  # noqa: SLF001
-                # If the reply arrives just now, the poll of kafka-python would discard it.
+                # Still joining. Skip the poll, because it would discard a reply that arrives just now.
                 return {}
         return super().poll(timeout_ms, **options)
 
@@ -132,8 +133,8 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
 
         has_reply = join_request.is_done and not isinstance(join_request.exception, KafkaTimeoutError)
         if has_reply:
-            # kafka-python would discard a finished request, and join again. So replace the request with an unfinished
-            # task that returns the same reply.
+            # kafka-python uses the reply only if `_join_task` is still pending; otherwise it joins again.
+            # So schedule a new task in its event loop, which only returns the reply that has arrived.
             coordinator._join_task = self._manager.call_soon(await_reply)  # noqa: SLF001
         await coordinator.join_group_async(timeout_ms=timeout_ms)
 
@@ -160,10 +161,12 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
     """A producer that neither polls an unavailable broker all the time, nor waits for it when it is closed."""
 
     def __init__(self, **options: Any) -> None:
+        """Create a producer, and work around a busy loop in kafka-python while a broker is unreachable."""
         super().__init__(**options)
         client = self._sender._client  # noqa: SLF001
         delay_in_seconds = client.connection_delay
-        # kafka-python (3.0.13) treats these seconds as milliseconds, and would check a thousand times a second.
+        # `connection_delay` returns the seconds until the next reconnect. kafka-python (3.0.13) reads that number as
+        # milliseconds, and so waits far too briefly. Convert it.
         client.connection_delay = lambda node: min(1000 * delay_in_seconds(node), MAX_RECONNECT_DELAY_MS)
 
     def send(self, topic: str, *message: Any) -> Any:

@@ -51,23 +51,23 @@ def size_limit(retention_bytes: int) -> dict[str, int]:
 
 
 def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any], broker: str) -> None:
-    """Limit a topic that an earlier version of dts has created. Raises KafkaError. Internal.
+    """Add a size limit to a topic that an earlier version of dts created without one. Raises KafkaError. Internal.
 
-    `wanted` are the settings of a new topic. If somebody else manages the topic or has chosen its retention, it stays
-    as it is, because a limit deletes messages.
+    `wanted` are the settings of a new topic. A limit deletes messages. So the topic is not changed if somebody else
+    manages it, or has set its retention time or one of its size settings.
     """
     query = ConfigResource("topic", name, list(wanted))
     current = admin.describe_configs([query], config_filter="all").get("topic", {}).get(name, {})
     set_on_topic = {
         key: setting["value"] for key, setting in current.items() if setting["config_source"] == "DYNAMIC_TOPIC_CONFIG"
     }
-    limit = {key: str(value) for key, value in size_limit(wanted["retention.bytes"]).items()}
+    size_settings = {key: str(value) for key, value in size_limit(wanted["retention.bytes"]).items()}
     has_our_retention = all(set_on_topic.get(key) == str(wanted[key]) for key in ("retention.ms", "segment.ms"))
     is_unlimited = current.get("retention.bytes", {}).get("value") == "-1"
-    if not has_our_retention or not is_unlimited or set_on_topic.keys() & limit.keys():
+    if not has_our_retention or not is_unlimited or set_on_topic.keys() & size_settings.keys():
         return
     if all(map(is_replaceable, admin.describe_topics([name]))):
-        _alter_settings(admin, {name: limit}, broker)
+        _alter_settings(admin, {name: size_settings}, broker)
 
 
 def is_replaceable(description: Mapping[str, Any]) -> bool:

@@ -23,12 +23,19 @@ class QueueWarmer(Service):
     name = "warm"
 
     def __init__(self, sender: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
+        """Set up a service that prepares the message queues of new agents before their first task is sent.
+
+        `sender` sends messages to those queues. `agents` returns the live agents.
+        """
         self._sender = sender
         self._agents = agents
         self._known_agents: frozenset[str] = frozenset()
 
     def step(self) -> float:
-        """Look up the queues of the agents that are new since the last step."""
+        """Warm up the queue of each new agent, so that its first task is sent faster.
+
+        With Kafka, that creates the agent's topic and loads its metadata.
+        """
         agents = frozenset(agent.agent for agent in self._agents())
         new_agents = agents - self._known_agents
         if new_agents:
@@ -64,14 +71,14 @@ class QueueJanitor(Service):
         now = self._clock.monotonic()
         live = {agent.agent for agent in self._agents()}
         leases = self._store.leases(agents_with_queue)
-        # A name with "~" is not an agent: a leader sends heartbeats to itself under such a name (HeartbeatReader).
-        # The bus in Redis lists it here, because it lists all senders of heartbeats.
+        # Names that begin with "~" are not agents. The leader uses them for test heartbeats.
         gone = [
             agent
             for agent in agents_with_queue
             if agent not in live and not leases[agent] and not agent.startswith("~")
         ]
-        # Only agents that were gone in the last step too: after a long stop of the system, they need time to start.
+        # An agent that is found missing in this step expires in the next step at the earliest. After a long shutdown of
+        # the whole system, that gives agents time to start.
         expired = [
             agent for agent, since in self._gone_since.items() if agent in gone and now - since >= self._delete_after
         ]
@@ -83,7 +90,10 @@ class QueueJanitor(Service):
         return min(MAX_CLEANUP_INTERVAL, self._delete_after / 4)
 
     def _record_gone_since(self, agents: Sequence[str], now: float) -> None:
-        """Record each agent as gone since the last renewal of its lease, so that an election doesn't reset the time."""
+        """Record since when each agent is gone: since it last renewed its lease.
+
+        That time comes from the store, so a newly elected leader does not start counting from zero.
+        """
         if not agents:
             return
         last_seen = self._store.seen_agents()
@@ -91,4 +101,5 @@ class QueueJanitor(Service):
         for agent in agents:
             renewed_at = to_seconds_or_none(last_seen.get(agent, {}).get("at")) or store_time
             seconds_gone = max(0.0, store_time - renewed_at)
+            # Convert from the store's clock to `now`, this process's monotonic clock.
             self._gone_since[agent] = now - seconds_gone

@@ -129,8 +129,10 @@ class ReconciliationScan(Service):
             for suspect, task in zip(suspects, stored_tasks, strict=True)
             if isinstance(task, Task) and _is_lost(task, suspect, now)
         ]
+        # Skip tasks whose result may only be delayed on the message bus.
         tasks = self._without_bus_delay(lost)
         replies = self._store.requeue(tasks, "STUCK", self._term.leader, self._term.epoch)
+        # Step down if the store replies that a newer leader exists.
         self._term.check(answer for answer, _ in replies)
         for task, (answer, new_status) in zip(tasks, replies, strict=True):
             if answer is Answer.OK:

@@ -55,17 +55,20 @@ class SilentAgentScan(Service):
         suspects = [
             agent for agent in self._agents() if self._heartbeats.age(agent.agent, agent.boot) > HEARTBEAT_TIMEOUT
         ]
+        # Skip agents whose heartbeats may only be delayed on the message bus.
         silent = {(agent.agent, agent.boot) for agent in self._without_bus_delay(suspects)}
         self._silent_since = {agent_boot: self._silent_since.get(agent_boot, now) for agent_boot in silent}
         for (agent, boot_id), since in self._silent_since.items():
-            # A new agent counts as silent until its first heartbeat arrives, so it needs this time.
+            # Wait for a second timeout, because a new agent looks silent until its first heartbeat arrives.
             is_in_grace_period = now - since <= HEARTBEAT_TIMEOUT
             if is_in_grace_period:
                 continue
             answer = self._store.evict(agent, boot_id, self._term.leader, self._term.epoch)
+            # Step down if the store replies that a newer leader exists.
             self._term.check([answer])
             if answer is Answer.OK:
                 log.warning("%s is evicted: it sends no heartbeats", agent, extra={"boot": boot_id})
+                # If a restart did not help either, the agent must get no more tasks.
                 self._quarantine_if_silent_after_restart(agent, boot_id)
         return SCAN_INTERVAL
 
