@@ -37,9 +37,11 @@ class LazyHeap:
     """A heap that is corrected when it is read. Scores (`by`) may rise at any time, but call `heed` if one falls."""
 
     def __init__(self, by: Callable[[Candidate], Any], candidates: Iterable[Candidate]) -> None:
+        """Build a heap of the candidates, with the lowest score first. `by` returns a candidate's score."""
         self._score_of = by
-        self._numbers = count()
+        self._entry_numbers = count()
         self._newest_entry_number: dict[Candidate, int] = {}
+        """A candidate can be pushed many times. Entries are numbered, and only a candidate's newest one is valid."""
         self._heap = [self._new_entry(candidate) for candidate in candidates]
         heapify(self._heap)
 
@@ -75,7 +77,7 @@ class LazyHeap:
 
     def _new_entry(self, candidate: Candidate, score: Any = None) -> _Entry:
         """Return a heap entry for the candidate, which makes its earlier entries outdated."""
-        number = next(self._numbers)
+        number = next(self._entry_numbers)
         self._newest_entry_number[candidate] = number
         if score is None:
             score = self._score_of(candidate)
@@ -95,10 +97,13 @@ class AgentPool:
     """
 
     def __init__(self) -> None:
+        """Start an empty pool of agents."""
         self._members: dict[str, Candidate] = {}
         self._views: dict[Requirements, CandidateView] = {}
+        """A cache: for each set of task requirements, the agents that meet them."""
         self._by_label: dict[tuple[str, str], dict[str, Candidate]] = {}
         self._choice_count = 0
+        """How many times an agent was chosen. It numbers the choices, to show which agent has waited longest."""
         self.version = 0
         """Internal. It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
 
@@ -115,17 +120,18 @@ class AgentPool:
     def update(self, live: Iterable[Candidate]) -> None:
         """Replace the set of live agents. An agent that has not restarted keeps its Candidate object."""
         members: dict[str, Candidate] = {}
-        relabelled = False
+        labels_or_owner_changed = False
         for live_agent in sorted(live, key=_agent_id):
-            known = self._members.get(live_agent.agent)
-            member = known if known and known.boot == live_agent.boot else live_agent
-            members[live_agent.agent] = member
-            if member.labels != live_agent.labels or member.ownership != live_agent.ownership:
-                member.labels = live_agent.labels
-                member.ownership = live_agent.ownership
+            previous = self._members.get(live_agent.agent)
+            # An equal boot id means that the agent has not restarted.
+            kept_agent = previous if previous and previous.boot == live_agent.boot else live_agent
+            members[live_agent.agent] = kept_agent
+            if kept_agent.labels != live_agent.labels or kept_agent.ownership != live_agent.ownership:
+                kept_agent.labels = live_agent.labels
+                kept_agent.ownership = live_agent.ownership
                 self._views.clear()
-                relabelled = True
-        if relabelled or list(members.values()) != list(self._members.values()):
+                labels_or_owner_changed = True
+        if labels_or_owner_changed or list(members.values()) != list(self._members.values()):
             self._members = members
             self.version += 1
             self._rebuild_indexes()
@@ -171,8 +177,8 @@ class AgentPool:
     def candidates(self, task: Task) -> "CandidateView":
         """Return the agents that can run the task and have free capacity.
 
-        Tasks with equal requirements get the same object. Machines that other projects lend (stage 5) are left out
-        while one of the project's own has free capacity.
+        Tasks with equal requirements get the same object. The task's project may also borrow agents from other
+        projects. Those are returned only if none of its own agents has free capacity.
         """
         requirements = requirements_of(task)
         # An LRU cache: each view is inserted again when it is used, so the first one is the oldest.
@@ -183,6 +189,7 @@ class AgentPool:
         if len(self._views) > MAX_CACHED_VIEWS:
             oldest = next(iter(self._views))
             del self._views[oldest]
+        # `without_borrowed` is None if no agent is borrowed, and empty if the project's own agents are full.
         return view.without_borrowed or view
 
     def chose(self, candidate: Candidate) -> None:
@@ -275,9 +282,10 @@ class CandidateView:
 
         The available agents are kept in a list sorted by id, and in heaps from which strategies take the best one.
         """
+        # Ignore an agent that is not in this view.
         if self._by_id.get(candidate.agent) is not candidate:
             return
-        # A second view has only the agents that the project does not borrow. Keep it up to date too.
+        # A project can borrow agents from other projects. A second view lists only its own agents; update that too.
         if self.without_borrowed is not None:
             self.without_borrowed.changed(candidate)
         index = bisect_left(self._available, candidate.agent, key=_agent_id)
@@ -292,7 +300,7 @@ class CandidateView:
                 heap.drop(candidate)
 
     def _push_to_heaps(self, candidate: Candidate) -> None:
-        """Push the agent onto each cached heap again (`heed`), because its sort key may have fallen."""
+        """Sort the agent into each cached heap again, because its load has changed. `heed` pushes it onto a heap."""
         try:
             for heap in self._heaps.values():
                 heap.heed(candidate)
@@ -305,8 +313,8 @@ class CandidateView:
 def free_capacity(candidate: Candidate, project: str) -> int:
     """Return how many more tasks of a project the agent may get now. Internal.
 
-    The project that owns the agent may use its slots and its prefetch (`room`). Other projects get no prefetch.
-    A cordoned agent (`shut`) has no capacity for any.
+    The project that owns the agent gets all its free capacity (`room`), which is 0 while it is cordoned (`shut`).
+    Other projects are guests: the agent's tasks in flight (`held`) must stay within a lower limit, without prefetch.
     """
     if project == candidate.ownership.owner or candidate.shut:
         return candidate.room
@@ -386,8 +394,8 @@ def _can_run(
 def requirements_of(task: Task) -> Requirements:
     """Return what a task requires of an agent: type, labels, features, user and project."""
     spec = task.spec
-    # Not every agent supports every feature: an old one lacks newer task fields, and some refuse certain kinds of
-    # tasks, such as untrusted ones.
+    # A feature is something that only some agents support. It is a task field that old agents don't know, or a kind
+    # of task that an agent may refuse, such as "untrusted".
     needed_features = fields_used(spec) | task.trust.kinds
     return spec.type, tuple(spec.labels.items()), needed_features, spec.user, task.project
 

@@ -80,10 +80,10 @@ class AssignedAttempts:
         return already_released
 
     def take(self, limit: int, timeout: float = 0.0) -> Sequence[Attempt]:
-        """Remove and return up to `limit` waiting attempts, oldest first. The caller requests permission to start them.
+        """Remove and return up to `limit` waiting attempts, oldest first. Blocks up to `timeout` seconds if none waits.
 
-        If no attempt waits, this blocks for up to `timeout` seconds. Call `record_reply` or `put_back_requested` before
-        you take more.
+        The caller then asks the store for permission to start them, and they are kept in `_requested` meanwhile.
+        Before the next `take`, call `record_reply` with the reply, or `put_back_requested` if no reply came.
         """
         with self._changed:
             if not self._waiting and timeout > 0:
@@ -98,13 +98,14 @@ class AssignedAttempts:
             return oldest
 
     def record_reply(self, started: Iterable[Attempt], postponed: Sequence[Attempt] = ()) -> None:
-        """Record the reply to the request to start the attempts that `take` has returned.
+        """Record which of the requested attempts the store has allowed to start.
 
-        The attempts in `started` may start. Those in `postponed` wait again, at the front. All others are dropped.
+        The attempts in `started` may start. Those in `postponed` wait again, at the front of the queue.
         """
         with self._changed:
             if postponed:
                 self._waiting = OrderedDict.fromkeys([*postponed, *self._waiting])
+            # This also forgets the attempts that were refused.
             self._requested = ()
             _add_to_history(self._started, started)
 

@@ -45,13 +45,14 @@ class Assigner(Service):
         hooks: BatchHooks = NO_HOOKS,
         delays_dispatched_mark: bool = False,
     ) -> None:
-        """Set up the assignment of tasks for one term of the leader.
+        """Set up the assignment of tasks for one election term of the leader. `dispatches` sends messages to agents.
 
         `wait_for_wakeup` waits for up to so many seconds until a task is ready, and returns whether one is.
         `on_assigned` is called whenever agents may have got tasks.
 
         The rest is optional tuning. `activity` tracks whether the cluster is idle, and `hooks` can limit or delay the
-        batches. With `delays_dispatched_mark`, sent tasks always get the status DISPATCHED a moment later, not at once.
+        batches. `delays_dispatched_mark` postpones writing the status DISPATCHED, so that a slow disk does not delay
+        the start of a task.
         """
         self._store = store
         self._dispatches = dispatches
@@ -91,14 +92,15 @@ class Assigner(Service):
         try:
             outcomes = self._store.assign(assignments, self._term.leader, self._term.epoch)
         finally:
-            # Also after an error, because the store may have made the change and only its reply may be lost.
+            # Notify the listener even after an error: the store may have assigned the tasks, and its reply was lost.
             self._on_assigned()
         failpoint("assignment-stored")
         answers = [answer for answer, _ in outcomes]
         self._placement.record_refusals(assignments, answers)
         if Answer.FENCED in answers:
-            # Either this term or an agent's lease has ended.
+            # FENCED has two causes: a newer leader was elected, or the agent's lease has expired.
             self._end_term_if_replaced()
+        # Send only the assignments that the store has accepted (`done`), now or in an earlier try of this call.
         self._unsent = [
             Attempt(assignment.task_id, attempt_number, assignment.agent, assignment.boot_id)
             for assignment, (answer, attempt_number) in zip(assignments, outcomes, strict=True)

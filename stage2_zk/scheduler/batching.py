@@ -95,11 +95,12 @@ class BatchPacer:
         self._hooks = hooks
         self._assume_empty_until = 0.0
         """Until this time, the queue is read only after a wake-up signal. 0 while the queue may have tasks."""
-        self._got_wakeup = False
+        self._got_wakeup_in_this_step = False
         self._agents_are_full = False
         self._stop_polling_slots_at = 0.0
-        """If all agents stay full until this time, the pacer stops polling for a free slot, and blocks instead."""
-        self._next_read_at = 0.0
+        """While all agents are full, the pacer polls for a free slot until this time. After that, it blocks."""
+        self._next_read_while_full_at = 0.0
+        """While all agents are full, the queue is not read before this time."""
         self._last_parked_count = 0
         """How many tasks of the last batch were moved out of the queue, because no agent could take them."""
 
@@ -117,10 +118,11 @@ class BatchPacer:
     def finish_batch(self, batch: Batch) -> float:
         """Note how a batch has gone, and return the seconds to pause before the next one."""
         pause = batch.pause
+        # A batch of size 0 has read no tasks, and keeps its planned pause. Otherwise the outcome decides the pause.
         if batch.size:
             self._last_parked_count = batch.parked_count
             pause = self._choose_pause(batch)
-        # STALE_STATE is also how the store refuses a task that has to wait for a concurrency limit or a rate limit.
+        # When a concurrency limit or a rate limit holds a task back, the store replies STALE_STATE.
         may_be_throttled = Answer.STALE_STATE in batch.answers
         if may_be_throttled:
             self._hooks.on_throttled()
@@ -130,11 +132,13 @@ class BatchPacer:
     def _wait_for_tasks(self, *, interruptible: bool) -> bool:
         """Return whether the queue may have tasks. If it is assumed to be empty, first wait for a wake-up signal."""
         timeout = self._wakeup_timeout(interruptible=interruptible)
+        # There is a timeout only while the queue is assumed to be empty.
         if timeout is not None:
             was_woken = self._wait_for_wakeup(timeout)
             if not was_woken:
                 return False
-            self._got_wakeup = True
+            # At the end of this step, the leader's other services are woken too.
+            self._got_wakeup_in_this_step = True
         self._assume_empty_until = 0.0
         return True
 
@@ -163,16 +167,17 @@ class BatchPacer:
     def _size_batch(self, capacity: int) -> Batch:
         """Return how many tasks to read for agents that can take `capacity` more, or a pause instead of a read."""
         now = self._clock.monotonic()
-        # Tasks that no agent can run are parked outside the queue, which needs no free slot.
-        expects_tasks_to_park = self._last_parked_count > 0
-        if not capacity and not expects_tasks_to_park and now < self._next_read_at:
+        # A read is useful even without capacity if it finds tasks that no agent can run, and moves them out (parks).
+        last_read_parked_tasks = self._last_parked_count > 0
+        if not capacity and not last_read_parked_tasks and now < self._next_read_while_full_at:
             # While all agents are full, the queue is read only now and then, to store why the next tasks wait.
             self._agents_are_full = True
             return Batch(pause=SLOT_POLL_INTERVAL)
-        self._next_read_at = now + FULL_AGENTS_READ_INTERVAL
+        self._next_read_while_full_at = now + FULL_AGENTS_READ_INTERVAL
         # A hook can limit how many tasks start at the same time in the whole cluster.
         max_assignments = self._hooks.max_assignments()
         if max_assignments < MIN_BATCH_SIZE:
+            # Too few may start now to be worth a batch, so wait until more may.
             return Batch(pause=START_LIMIT_PAUSE)
         size = min(self._useful_batch_size(capacity), max_assignments)
         return Batch(size=size, max_assignments=max_assignments, planned_at=now)
@@ -182,19 +187,22 @@ class BatchPacer:
 
         With short tasks, reading is most of the work, so a batch should have no tasks that would stay in the queue.
         """
-        # Tasks that no agent can run leave the queue too. While they fill the batches, each batch is twice as large.
+        # Tasks that no agent can run are moved out of the queue (parked), which needs no capacity. If the last batch
+        # parked 100 tasks, more may follow, so read at least 200.
         return max(capacity, MIN_BATCH_SIZE, 2 * self._last_parked_count)
 
     def _choose_pause(self, batch: Batch) -> float:
         """Return the seconds to pause after a batch. Also note whether the queue is empty, or the agents are full."""
+        # `answers` has the store's reply for each task for which an agent was chosen.
         all_assigned = batch.answers.count(Answer.OK) == len(batch.tasks)
         if batch.is_whole_queue and all_assigned:
             self._assume_empty_until = batch.planned_at + EMPTY_QUEUE_POLL_INTERVAL
             # A hook can ask for a pause, in which more tasks gather for the next batch.
             return self._hooks.pause_after_draining(batch.tasks) if batch.tasks else 0
-        found_an_agent = len(batch.answers) > 0
-        if not found_an_agent and not batch.parked_count:
-            # All tasks of the batch still wait. Tasks further back in the queue may yet fit an agent that is free.
+        any_agent_was_chosen = len(batch.answers) > 0
+        if not any_agent_was_chosen and not batch.parked_count:
+            # No task has left the queue. But a task further back may fit a free agent, so the agents count as full
+            # only after the whole queue was searched.
             self._agents_are_full = not batch.has_unsearched_tasks
             return SLOT_POLL_INTERVAL
         if Answer.FENCED in batch.answers:
@@ -207,12 +215,14 @@ class BatchPacer:
 
         This comes after the assignments, so that the first task after an idle time doesn't wait for those services.
         """
+        # If the wait for tasks has timed out, the batch has neither a size nor a pause.
         wait_timed_out = batch.size == 0 and batch.pause == 0
+        # This time is set when a batch has assigned every task in the queue.
         queue_was_emptied = self._assume_empty_until != 0
         tasks_may_remain = not wait_timed_out and not queue_was_emptied
-        if self._cluster_activity and (self._got_wakeup or tasks_may_remain):
+        if self._cluster_activity and (self._got_wakeup_in_this_step or tasks_may_remain):
             self._cluster_activity.wake()
-        self._got_wakeup = False
+        self._got_wakeup_in_this_step = False
 
 
 class _SentBatch(NamedTuple):
@@ -228,8 +238,8 @@ class DispatchMarker:
     def __init__(self, store: TaskStore, term: Term, clock: Clock, *, always_delays: bool) -> None:
         """Start an empty list of the sent tasks whose status is still to change from SCHEDULED to DISPATCHED.
 
-        That write normally comes at once if the queue is empty, and otherwise a moment later. `always_delays` makes it
-        always come later. That suits a store that syncs each write to disk, where it would hold up the task's start.
+        The status is written a moment after the sending, or at once if no more tasks are ready. With `always_delays`,
+        it is never written at once. Use that if the store syncs each write to disk: the sync would delay the task.
         """
         self._store = store
         self._term = term
@@ -244,7 +254,7 @@ class DispatchMarker:
     def flush(self, *, is_queue_drained: bool) -> None:
         """Store the status DISPATCHED for the tasks that were sent a while ago.
 
-        If the queue is drained, no assignment has to wait for this write, so it includes the tasks that were just sent.
+        If no more tasks are ready (`is_queue_drained`), there is time to store it for the newly sent tasks too.
         """
         self._mark_due_batches()
         if is_queue_drained and not self._always_delays_write:

@@ -55,12 +55,14 @@ def explain_choice(
     # The template has placeholders like {load} for the values of the chosen agent.
     placeholders = placeholder_values(candidate)
     english = reason_template.format_map(placeholders)
-    # A Phrase is a text that keeps its message id and its values, so that it can be translated later.
+    # For later translation, a Phrase stores the English text with a message id and the values that were filled in.
+    # The template is a Phrase too: its values are the names of its placeholders.
     message_id = id_of(reason_template)
     placeholder_names = values_of(reason_template)
     used_values = [placeholders[name] for name in placeholder_names]
     reason = Phrase(english, message_id, *used_values)
     if missing_strategy:
+        # `phrase` builds a Phrase from a message id, an English template and its values.
         reason = phrase("no-strategy", "there is no strategy {}; {}", missing_strategy, reason)
     explanation: dict[str, Any] = {
         "strategy": strategy,
@@ -88,7 +90,7 @@ def explain_no_agent(
     """Return JSON that says why no agent can run the task now, with a reason for each of the first agents.
 
     `placeable` means that the task only waits for a free slot. If it is False, no agent meets the task's requirements.
-    For a task that is pinned to one agent, `agents` may be a sample. `untested` is then the number of agents left out.
+    If the task must run on one named agent, `agents` may be a sample. `untested` counts the agents that are not in it.
     """
     agents = list(agents)
     agents_per_reason: Counter[str] = Counter()
@@ -99,13 +101,17 @@ def explain_no_agent(
             agents_per_reason[short_reason] += 1
             full_reasons[agent.agent] = full_reason
     if untested:
-        wrong_agent_reason = _have_no(AGENT_LABEL, task.spec.labels[AGENT_LABEL])
+        # The agents outside the sample all fail for one reason: the task names another agent.
+        wrong_agent_reason = _missing_label_reason(AGENT_LABEL, task.spec.labels[AGENT_LABEL])
         agents_per_reason[wrong_agent_reason] += untested
     summary = _summarize_rejections(agents_per_reason, placeable=placeable)
     if not full_reasons and task.project != DEFAULT_PROJECT:
+        # The project may use none of the agents, so the summary says that it has no machine.
         summary = no_machine(task.project)
+    # Another project may have offered to lend an agent that could run the task.
     hint = _suggest_agent_to_borrow(task, agents)
     for remark in filter(None, (note, hint)):
+        # Append the remark. "noted" is the message id for translation.
         summary = phrase("noted", "{}; {}", summary, remark)
     explanation: dict[str, Any] = {"because": summary}
     if full_reasons:
@@ -117,13 +123,14 @@ def explain_no_agent(
 
 
 def _suggest_agent_to_borrow(task: Task, agents: Iterable[Candidate]) -> str:
-    """Return a hint that names an agent which could run the task, if its project accepted an offer to borrow it.
+    """Return a hint to borrow an agent that could run the task, or '' if there is no such agent.
 
-    Returns '' if there is no such agent.
+    A project can offer to lend its agent to another project, which has to accept the offer before it can use the agent.
     """
     requirements = requirements_of(task)
     for agent in agents:
         if fits_if_accepted(agent, agent.ownership, requirements):
+            # `open_offer` only formats the hint.
             return open_offer(agent.agent, task.project)
     return ""
 
@@ -135,7 +142,7 @@ def rejection_reason(task: Task, agent: Candidate) -> tuple[str, str]:
         return phrase("agents.type", "run no {}", kind), phrase("agent.type", "runs no {}", kind)
     for name, value in task.spec.labels.items():
         if agent.labels.get(name) != value:
-            short = _have_no(name, value)
+            short = _missing_label_reason(name, value)
             if name in agent.labels:
                 return short, phrase("agent.other-label", "has {}={}", name, agent.labels[name])
             return short, phrase("agent.no-label", "has no label {}", name)
@@ -158,7 +165,7 @@ def _why_unsupported(agent: Candidate, task: Task) -> tuple[str, str] | None:
     return None
 
 
-def _have_no(label: str, value: str) -> str:
+def _missing_label_reason(label: str, value: str) -> str:
     return phrase("agents.label", "have no {}={}", label, value)
 
 
@@ -220,7 +227,10 @@ def _why_no_capacity(agent: Candidate, project: str) -> tuple[str, str]:
 
 
 def _encode_explanation(explanation: Mapping[str, Any], *translatable_texts: str) -> str:
-    """Return the explanation as a JSON string. The texts in it are attached, so that they can be translated later."""
+    """Return the explanation as a JSON string.
+
+    The result is a Phrase, a subclass of str. It also keeps `translatable_texts`, so that they can be translated later.
+    """
     try:
         encoded = to_json(explanation).decode()
     except ValueError:

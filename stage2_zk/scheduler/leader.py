@@ -95,15 +95,17 @@ class Leader:
             self._placement.pause_prefetch(agent)
 
     def sleep_when_idle(self, scan: Service, idle_interval: float = 1.0) -> Service:
-        """Let a scan sleep while no task is ready or in flight, and return it. `idle_interval` is ignored."""
+        """Register a scan to sleep while no task is ready or in flight, and return the scan.
+
+        `idle_interval` has no effect. It remains so that existing callers still work.
+        """
         self.activity.subscribe(scan)
         return scan
 
     def slow_when_idle(self, service: Service, idle_interval: float = 4.0) -> Service:
         """Let a service run only every `idle_interval` seconds while no task is ready or in flight, and return it.
 
-        An interval of 0 means no slowdown. A standalone server ignores the interval: its idle services sleep until a
-        task arrives.
+        An interval of 0 means no slowdown.
         """
         self.activity.subscribe(service, idle_interval)
         return service
@@ -151,8 +153,9 @@ class Leader:
             add_required_labels=self._add_required_labels,
         )
         due_scans = DueTaskScans(PromotionScan(store, term.leader), ExpiryScan(store, term.leader))
-        # Each service is tied to the kind of work that wakes it. While there is none, it sleeps for the given seconds
-        # between its steps; 0 means no extra sleep. A standalone server, a single process, uses `standalone_sleep`.
+        # `subscribe` lets a service sleep while there is no work of one kind. `sleep_when_idle` and `slow_when_idle`
+        # are short for `activity.subscribe`. The numbers are the seconds of each sleep; 0 means no extra sleep.
+        # `standalone_sleep` applies instead when the whole server is a single process.
         return [
             self.slow_when_idle(RedisFailoverScan(self._leases, term), idle_interval=2),
             self.activity.subscribe(live_agents, idle_sleep=4, standalone_sleep=4),
@@ -194,6 +197,7 @@ class Leader:
         return placement
 
     def _create_assigner(self, term: Term, placement: Placement) -> Assigner:
+        """Return the service that assigns ready tasks to agents. It waits for a wake-up signal while none is ready."""
         assigner = Assigner(
             self.store,
             self._dispatches,
@@ -205,16 +209,21 @@ class Leader:
             hooks=self._batch_hooks,
             delays_dispatched_mark=self._delays_dispatched_mark,
         )
+        # A shutdown calls `interrupt` to end the assigner's wait for that signal.
         assigner.interrupt = self._pending_wakeup.interrupt
         return assigner
 
     def _create_dependency_scan(self, term: Term) -> DependencyScan:
+        """Return the service that makes a task ready when the tasks that it depends on have ended."""
         scan = DependencyScan(self.store, term.leader, self._wait_for_dependencies)
+        # The scan blocks until it gets a wake-up signal. A shutdown calls `interrupt` to end that wait.
         scan.interrupt = self._dependencies_wakeup.interrupt
         return scan
 
     def _create_schedule_scan(self, term: Term) -> ScheduleScan:
+        """Return the service that starts the runs of schedules when they are due."""
         scan = ScheduleScan(self.store, term, self.resources.clock, self._schedules_wakeup.wait)
+        # The scan blocks until it gets a wake-up signal. A shutdown calls `interrupt` to end that wait.
         scan.interrupt = self._schedules_wakeup.interrupt
         return scan
 
@@ -225,11 +234,11 @@ class Leader:
         return Intake(queue, self.store, term.leader, self.resources.ids)
 
     def _wait_for_dependencies(self, timeout: float) -> bool:
-        """Wait for the signal that a task has ended which others depend on. Returns whether it came."""
+        """Wait for a wake-up signal, which the store sends when a dependency has ended. Returns whether it came."""
         was_woken = self._dependencies_wakeup.wait(timeout)
         if was_woken:
-            # The store also sends this signal when a task is delayed while no other one is. So wake the scans that
-            # start delayed tasks, which sleep while there are none.
+            # The store reuses this signal to announce the first delayed task. The scans for delayed tasks are asleep
+            # until then, so wake them too.
             self._timed_work.wake()
         return was_woken
 

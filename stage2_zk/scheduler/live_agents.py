@@ -55,7 +55,8 @@ class LiveAgents(Service):
     ) -> None:
         """Set up a list of the agents that are in `registry` and have a lease. `leases` reads the leases by name.
 
-        An agent gets only tasks whose fields it supports. `unneeded_fields` are exempt, because a server handles them.
+        An old agent gets no task that uses a newer task field, unless that field is in `unneeded_fields`. The servers
+        handle those fields, so the agent doesn't need to support them.
         `ownerships` returns, by agent name, which projects may run their tasks on that agent.
         """
         self._read_ownerships = ownerships
@@ -116,7 +117,8 @@ class LiveAgents(Service):
     def _build_live_agent(self, name: str, record: _AgentRecord) -> Candidate | None:
         """Build a Candidate from an agent's registration and lease.
 
-        Returns None if the registration is invalid, or if the lease has expired or has another boot id.
+        Returns None if the registration is invalid, or if the lease has expired or is from another start of the agent.
+        Each start has its own id, `boot`.
         """
         agent = self._parse_registration(name, record.info)
         lease = record.lease
@@ -124,8 +126,8 @@ class LiveAgents(Service):
             return None
         agent.ownership = record.ownership or agent.ownership
         self._set_capabilities(agent, lease)
+        # Both fields hold a reason, or ''. `unready` is why the agent can't start tasks, and `shut` why it gets none.
         agent.unready = lease.get("unready", "")
-        # An agent that is not ready is cordoned (`shut`): it gets no tasks.
         agent.shut = UNREADY if agent.unready else ""
         return agent
 

@@ -51,11 +51,13 @@ class Parking:
         requests = []
         for wait_queue, requirements in self._placeable_queues.copy().items():
             capacity = self._placement.capacity_for(requirements)
-            # No agent fits any more. ParkedTaskScan marks the wait queue again when one does.
+            # None means that no agent can run these tasks any more, and 0 that their agents are full.
             if capacity is None:
+                # ParkedTaskScan adds the wait queue again when a suitable agent appears.
                 del self._placeable_queues[wait_queue]
             elif capacity:
-                # One more task stays in the ready queue, so that the assigner keeps polling for a free slot.
+                # Move one task more than the agents can take. It keeps the ready queue from running empty, so the
+                # assigner keeps polling for a free slot.
                 requests.append(WakeRequest(wait_queue, min(capacity, limit) + 1))
         if not requests:
             return

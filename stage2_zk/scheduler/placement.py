@@ -93,7 +93,8 @@ class Placement:
         self._no_capacity_reason_cache: dict[Requirements, str] = {}
         self._live_agents: Sequence[Candidate] = ()
         self._unready_reasons: Mapping[str, str] = {}
-        self._cached_pool_state: tuple[int, Mapping[str, str]] = (0, {})
+        self._pool_state_of_caches: tuple[int, Mapping[str, str]] = (0, {})
+        """The pool's version and the unready agents when the caches were last cleared. A change clears them again."""
         self.needs_task_details = False
         """Whether `choose_agents` needs all fields of the tasks, because some agents don't understand all of them."""
         self.slot_watch = SlotWatch(store.keys, clock)
@@ -101,7 +102,7 @@ class Placement:
         self._backoffs: dict[str, float] = {}
         """The last backoff of each task whose strategy fails, in seconds."""
         self._prefetch_paused_until: dict[str, float] = {}
-        """A monotonic time, by the name of the agent."""
+        """For each agent name, the monotonic time until which that agent may prefetch no tasks."""
 
     def pause_prefetch(self, agent: str) -> None:
         """Let the agent prefetch no tasks for a while. Call this, from any thread, before its tasks are requeued.
@@ -133,9 +134,9 @@ class Placement:
             self._update_cordoned_agents()
             self._next_cordon_poll_at = now + CORDON_POLL_INTERVAL
         pool_state = (self._pool.version, self._unready_reasons)
-        if self._cached_pool_state == pool_state:
+        if self._pool_state_of_caches == pool_state:
             return False
-        self._cached_pool_state = pool_state
+        self._pool_state_of_caches = pool_state
         self._clear_caches()
         return True
 
@@ -159,10 +160,12 @@ class Placement:
                     reason = explain_failure(strategy_name, error)
                     deferrals.append(Deferral(task.task_id, reason, self._increase_backoff(task)))
             elif self._should_wait_for_slot(candidates):
+                # The agents that could run the task are full, or no agent has joined yet.
                 waiting_for_slot.append(task)
             else:
                 # No agent can run the task. It leaves the queue, and waits with all tasks that ask for the same.
                 reason = self._explain_unplaceable(task, why_labels_added)
+                # The key comes from the task as it is stored, without the added labels.
                 wait_queue_key = requirements_digest(original)
                 deferrals.append(Deferral(task.task_id, reason, INITIAL_BACKOFF, wait_queue_key))
         # Storing that a task waits for a slot costs a write, which is only worth it while the queue stands still.
@@ -182,8 +185,8 @@ class Placement:
     def capacity(self) -> int:
         """How many more tasks the agents can take now.
 
-        To assign in larger batches, an agent counts only if its free capacity (`room`) exceeds half of its prefetch
-        limit (`window`).
+        `room` is an agent's free capacity, and `window` its prefetch limit. An agent with a limit of 100 counts only
+        when it can take more than 50 tasks. So it gets a few large batches instead of many small ones.
         """
         return sum(agent.room for agent in self._pool if agent.room > agent.window // 2)
 
@@ -254,6 +257,7 @@ class Placement:
             cordon_reason = cordoned.get(agent.agent) or ""
             if not cordon_reason and agent.unready:
                 cordon_reason = UNREADY
+            # `shut` cordons the agent. With an empty reason, it lets the agent get tasks again.
             self._pool.shut(agent.agent, cordon_reason)
         self._no_capacity_reason_cache.clear()
 
@@ -262,9 +266,10 @@ class Placement:
         return [agent for agent in self._pool if agent.ownership.serves(project)]
 
     def _should_wait_for_slot(self, candidates: CandidateView) -> bool:
-        """Return whether a task that no agent can take now stays in the queue.
+        """Return whether a task that found no free agent should stay in the queue, and wait for a slot.
 
-        It does if no agent is live, or if an agent that fits it is only full, and not cordoned (`shut`).
+        `candidates.members` are the agents that could run the task. Those that are not cordoned (`shut`) are full, and
+        will have a slot later. The task also waits while the pool is empty, because any agent may still join.
         """
         return len(self._pool) == 0 or any(not agent.shut for agent in candidates.members)
 
@@ -299,6 +304,7 @@ class Placement:
         """Return why no agent can take the task now. `placeable` means that the task only waits for a free slot."""
         project_agents = self._agents_of_project(task.project)
         pinned_to = task.spec.labels.get(AGENT_LABEL)
+        # With few agents, all are tested. With many, that is too slow if each agent has a task pinned to it.
         if pinned_to and len(project_agents) > MAX_LISTED_AGENTS:
             return self._explain_pinned_task(task, pinned_to, project_agents, placeable=placeable, note=note)
         return explain_no_agent(task, self._pool, placeable=placeable, note=note)
@@ -322,7 +328,7 @@ class Placement:
         strategy = self._strategies[strategy_name]
         agent = strategy(task, candidates)
 
-        # Explain the choice to the user. A strategy may have a text for that, in its attribute `because`.
+        # Explain the choice to the user. A strategy's optional attribute `because` is the template for that text.
         template = getattr(strategy, "because", "")
         is_fallback = strategy_name != task.spec.strategy
         missing_strategy = task.spec.strategy if is_fallback else ""
@@ -334,7 +340,8 @@ class Placement:
         self.slot_watch.invalidate_count(agent)
         self._backoffs.pop(task.task_id, None)
 
-        # The store checks this limit again, in case the count of tasks in flight (`held`) is out of date.
+        # Our count of the agent's tasks in flight (`held`) may be out of date. So the store gets the agent's maximum,
+        # and refuses the assignment if the agent has reached it.
         max_in_flight = agent.held + free_capacity(agent, task.project)
         return Assignment(task.task_id, agent.agent, agent.boot, max_in_flight, reason)
 
@@ -352,6 +359,7 @@ class Placement:
 def _needs_task_details(agent: Candidate) -> bool:
     """Return whether tasks must be read with all their fields, to see whether this agent supports them."""
     unsupported_features = agent.lacks
+    # Some features show in the few fields that are always read. Any other unsupported feature needs the full task.
     return not unsupported_features <= _FEATURES_KNOWN_WITHOUT_DETAILS
 
 

@@ -82,7 +82,7 @@ class PrefetchLimits:
         elapsed = now - last.measured_at
         finished_short_tasks = self._count_finished_short_tasks(candidate, last.in_flight, in_flight, now)
         if finished_short_tasks == 1 and self._is_stalled(candidate, now):
-            # One short task among long ones shows no rate.
+            # This is the first short task after a long gap. One task is too few to measure a rate.
             rate = 0.0
         else:
             # An agent that had few tasks seems slower than it is. So a higher rate replaces the old one at once, and a

@@ -47,7 +47,8 @@ class ReadyQueue:
 
     def defer(self, deferrals: Sequence[Deferral], batch: Batch) -> None:
         """Move the tasks that no live agent can run out of the queue, and store why the other tasks wait."""
-        # Only the tasks whose requirements no agent meets have a digest. It names the wait queue that they move to.
+        # `requirements_digest` is set only if no agent can run the task. Such a task is parked: it waits outside the
+        # queue, with the other tasks that have the same digest.
         unplaceable = [deferral for deferral in deferrals if deferral.requirements_digest]
         self.parking.park(unplaceable)
         batch.parked_count += len(unplaceable)
@@ -55,16 +56,18 @@ class ReadyQueue:
         self._store_reasons(still_queued)
 
     def _read_front(self, batch: Batch) -> None:
-        """Read the batch's tasks. Parked tasks that an agent can take now return to the queue first."""
+        """Read the batch's tasks from the front of the queue."""
+        # Parked tasks wait outside the queue for a suitable agent. First bring back those that an agent can take now.
         self.parking.unpark(batch.size)
         batch.tasks = self._store.ready_tasks(batch.size)
         if batch.is_whole_queue:
+            # The lookahead searches the queue behind the batch. No task is there now, so its cache is not needed.
             self._lookahead.clear_cache()
 
     def _prepare_for_placement(self, batch: Batch) -> Sequence[Task]:
         """Return the tasks to assign first, with all fields that the choice of their agents needs."""
         tasks = batch.tasks
-        # The tasks were read without most fields. Those matter only if some agents don't support all of them.
+        # Only a few fields of each task were read. If an old agent is live, read the rest to see what it can run.
         if self._placement.needs_task_details:
             tasks = self._store.read_details(tasks)
         if batch.is_whole_queue:
@@ -81,6 +84,7 @@ class ReadyQueue:
 
     def _is_front_blocked(self, batch: Batch) -> bool:
         """Return whether tasks of the batch still wait at the front of a longer queue, although an agent is free."""
+        # A task of the batch was either assigned (the store gave an answer), or parked outside the queue, or it waits.
         has_waiting_tasks = len(batch.answers) + batch.parked_count < len(batch.tasks)
         return has_waiting_tasks and not batch.is_whole_queue and self._placement.capacity > 0
 

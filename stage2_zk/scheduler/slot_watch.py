@@ -47,16 +47,18 @@ class SlotWatch:
             return agents
         # With many agents, rely on Redis, which reports whose list of tasks has changed.
         changed = self._take_changed_agents(self._key_watch) if self._key_watch else []
-        # An agent's prefetch limit (`window`) shrinks even if none of its tasks ends.
+        # A recount also updates the prefetch limit (`window`). That limit must shrink when an agent stops finishing
+        # tasks, and Redis reports nothing then.
         prefetching = [agent for agent in agents if agent.window]
-        # Such a report can be lost, so each agent is also recounted now and then.
+        # A report from Redis can be lost, so each agent is also recounted now and then.
         due_for_recount = self._next_agents_in_rotation()
         return list(dict.fromkeys([*changed, *prefetching, *due_for_recount]))
 
     def invalidate_count(self, agent: Candidate) -> None:
         """Mark the agent's count of tasks as out of date, because the agent was chosen for a task.
 
-        If the store refuses that assignment, no key changes, so Redis sends no notification.
+        Usually Redis reports a change of the agent's tasks, which triggers a recount. But if the store refuses this
+        assignment, nothing changes in Redis, and our count would stay one too high.
         """
         self._up_to_date.pop(self._keys.in_flight_tasks(agent.agent), None)
 

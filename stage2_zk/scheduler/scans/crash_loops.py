@@ -33,6 +33,7 @@ class CrashLoopScan(Service):
     def __init__(
         self, store: TaskStore, term: Term, *, agents: Callable[[], Sequence[Candidate]], clock: Clock
     ) -> None:
+        """Set up a scan that counts the restarts of agents during one election term. `agents` returns the live ones."""
         self._store = store
         self._term = term
         self._agents = agents
@@ -49,7 +50,8 @@ class CrashLoopScan(Service):
             if agent.boot == last_boot_id:
                 continue
             lease = self._store.leases([agent.agent])[agent.agent]
-            # A restart after an expired lease is not a crash.
+            # `lapsedAt` means that the agent could not renew its last lease, for example in a network outage. It then
+            # restarts on purpose, which is not a crash.
             if "lapsedAt" not in lease:
                 self._record_restart(agent.agent, now)
         return SCAN_INTERVAL

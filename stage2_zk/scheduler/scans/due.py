@@ -13,7 +13,10 @@ class DueTaskScans(Service):
         self._expire = expire
 
     def step(self) -> float:
-        """Run the promotion scan, then the expiry scan. Returns the shorter of their pauses."""
+        """Make delayed tasks ready when they are due (promote), then end tasks that missed their deadline (expire).
+
+        Returns the shorter of the two scans' pauses.
+        """
         try:
             promote_pause = self._promote.step()
         finally:

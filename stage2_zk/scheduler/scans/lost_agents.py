@@ -69,11 +69,11 @@ class LostAgentScan(Service):
         self._live_agents: Sequence[Candidate] = ()
         self._next_poll_at = 0.0
         self._agents_to_check: list[str] = []
-        """The agents that may have tasks of a boot that is not live."""
+        """The agents that may have died or restarted, and left tasks behind."""
         self._healthy_boot_ids: dict[str, str] = {}
-        """The live agents whose tasks all belong to their current boot, with that boot.
+        """The live agents that have no tasks from before a restart, each with its boot id (new at every start).
 
-        They need no further check, because they can't get tasks for another boot.
+        They need no further check until that id changes.
         """
         self._deferred_requeues: dict[str, Task] = {}
         """Tasks, by id, whose agent is lost, but which are configured to wait for its return for a while."""

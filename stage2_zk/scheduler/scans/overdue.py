@@ -47,8 +47,9 @@ class OverdueTaskScan(Service):
 
         `grace` is the time that a task gets to exit before it is killed, and `margin` is extra time for the agent.
 
-        A finished task looks overdue if its result is late. So `server_delay` returns how many seconds late the server
-        stores results now, and `without_bus_delay` drops the tasks whose lateness may be the message bus's fault.
+        A finished task looks overdue if its result is late. `server_delay` returns how many seconds late the server
+        stores results now. `without_bus_delay` filters out the tasks whose results may be stuck in the message bus.
+        By default, it keeps all tasks.
         """
         self._store = store
         self._term = term
@@ -56,16 +57,17 @@ class OverdueTaskScan(Service):
         self._allowed_overrun = grace + margin
         self._server_delay = server_delay
         self._deadline_by_attempt: dict[tuple[str, float], float] = {}
-        """When each long attempt (task id, start time) becomes overdue; 0 until its task has been read."""
+        """When each long attempt (task id, start time) becomes overdue. 0 means that this is not known yet."""
 
     def step(self) -> float:
         """Find the tasks that still run long after their time limit, and evict their agents."""
-        # While results are stored late, a task that has ended still looks RUNNING, so that delay is not counted.
-        now = self._store.now() - self._server_delay()
-        long_attempts = self._store.running_since(now - self._allowed_overrun)
-        maybe_overdue = self._select_maybe_overdue(long_attempts, now)
+        # If results are stored 5 s late, the store shows the tasks as they were 5 s ago. So compare with that time.
+        as_of = self._store.now() - self._server_delay()
+        long_attempts = self._store.running_since(as_of - self._allowed_overrun)
+        maybe_overdue = self._select_maybe_overdue(long_attempts, as_of)
         for start in range(0, len(maybe_overdue), SCRIPT_BATCH_SIZE):
-            overdue = self._find_overdue(maybe_overdue[start : start + SCRIPT_BATCH_SIZE], now)
+            overdue = self._find_overdue(maybe_overdue[start : start + SCRIPT_BATCH_SIZE], as_of)
+            # Leave out the tasks whose results may be stuck in a slow message bus.
             self._evict_agents(self._without_bus_delay(overdue))
         # Listing many attempts is expensive, so the pause grows with their number.
         return SCAN_INTERVAL + len(self._deadline_by_attempt) / TASKS_PER_EXTRA_SECOND

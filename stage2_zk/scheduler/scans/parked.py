@@ -60,30 +60,34 @@ class ParkedTaskScan(Service):
         self._live_agent_copies: Sequence[Candidate] = ()
         """A Placement modifies its agents, so this scan's Placement gets copies."""
         self._cursor = ""
-        """The last wait queue that the current round has checked; '' between two rounds."""
+        """The last wait queue that the current pass has checked; '' between two passes."""
         self._next_check_at = 0.0
-        self._urgent_rounds = 0
-        """How many rounds over all wait queues to finish without the usual pauses."""
+        self._fast_passes_left = 0
+        """How many passes over all wait queues to finish without the usual pauses."""
 
     def step(self) -> float:
-        """Check the next batch of wait queues when that is due. After a change of the agents, check them all soon."""
+        """Check whether an agent can now run the parked tasks, which wait outside the ready queue in wait queues.
+
+        One pass over all wait queues takes several steps. After the agents have changed, the steps follow faster.
+        """
         if self._placement.refresh_agents():
-            # A round in progress has checked its first wait queues against the old agents, so another must follow.
-            self._urgent_rounds = 2 if self._cursor else 1
-        if self._urgent_rounds or self._clock.monotonic() >= self._next_check_at:
+            # A cursor means that a pass is half done. It began with the old agents, so a second pass must follow.
+            self._fast_passes_left = 2 if self._cursor else 1
+        if self._fast_passes_left or self._clock.monotonic() >= self._next_check_at:
             self._check_next_wait_queues()
-        if self._urgent_rounds:
+        if self._fast_passes_left:
             return URGENT_BATCH_INTERVAL
         return SCAN_INTERVAL
 
     def _check_next_wait_queues(self) -> None:
-        """Check the batch of wait queues after the cursor, and unpark tasks that an agent fits."""
+        """Check the next queues of parked tasks. Tasks that an agent can run return to the ready queue (`wake`)."""
         wait_queues = self._store.wait_queues(self._cursor, SCRIPT_BATCH_SIZE)
-        is_end_of_round = len(wait_queues) < SCRIPT_BATCH_SIZE
-        self._cursor = "" if is_end_of_round else wait_queues[-1].name
+        is_end_of_pass = len(wait_queues) < SCRIPT_BATCH_SIZE
+        self._cursor = "" if is_end_of_pass else wait_queues[-1].name
         self._next_check_at = self._clock.monotonic() + RECHECK_INTERVAL
-        if self._urgent_rounds and is_end_of_round:
-            self._urgent_rounds -= 1
+        # After a change of the agents, one or two passes over all queues run without the usual pauses.
+        if self._fast_passes_left and is_end_of_pass:
+            self._fast_passes_left -= 1
         requests = self._check_placeability(wait_queues)
         if requests:
             results = self._store.wake(requests, self._term.leader, self._term.epoch)
@@ -101,23 +105,27 @@ class ParkedTaskScan(Service):
         for queue in wait_queues:
             reason = unplaceable_reasons.get(queue.first.task_id)
             if queue.name not in first_tasks:
-                # Its first task has changed or left. Unparked tasks are parked again, in the right queues.
+                # The first task has changed or left, so it can't stand for the others. Return a batch of them to the
+                # ready queue, where the assigner checks each one.
                 requests.append(_request_to_unpark_batch(queue))
                 # More such tasks may follow, so the next step checks again without the usual pause.
                 self._next_check_at = 0.0
             elif not reason:
                 self._parking.mark_placeable(queue.name, requirements[queue.first.task_id])
-                # One ready task makes the assigner run, which unparks as many more as can start.
+                # Returning one task is enough. It wakes the assigner, which fetches as many more as can start.
                 requests.append(_request_to_unpark_one(queue))
             elif reason != queue.why:
                 requests.append(_request_to_update_reason(queue, reason))
         return requests
 
     def _read_first_tasks(self, wait_queues: Sequence[WaitQueue]) -> dict[str, Task]:
-        """Return the first task of each wait queue, by the queue's name, if the task still belongs to that queue."""
+        """Return the first task of each wait queue, by the queue's name.
+
+        A wait queue holds tasks with the same requirements. A task whose requirements have changed is left out.
+        """
         queues = [queue for queue in wait_queues if _is_first_task_still_parked(queue)]
         first_tasks = {queue.name: queue.first for queue in queues if _belongs_to(queue.first, queue)}
-        # `queue.first` has only a task's main fields. If those don't match the queue, the full task still may.
+        # `queue.first` lacks some fields, so its requirements may only seem different. Check again with all fields.
         unmatched = [queue for queue in queues if queue.name not in first_tasks]
         if unmatched:
             first_tasks |= self._read_full_first_tasks(unmatched)

@@ -56,20 +56,22 @@ class PinnedTaskScan(Service):
         clock: Clock,
         grace_period: float = GRACE_PERIOD,
     ) -> None:
+        """Set up a scan that fails a task if the only agent that may run it is away for `grace_period` seconds."""
         self._store = store
         self._term = term
         self._get_live_agents = agents
         self._clock = clock
         self._grace_period = grace_period
         self._absent_since: dict[_Absence, float] = {}
+        """Since when each missing agent has been away. An agent has one entry for each project that waits for it."""
 
     def step(self) -> float:
         """Fail the tasks that are pinned to an agent which has been away for longer than the grace period."""
-        # Tasks with the same requirements wait in one group, so one sample shows which agent its whole group needs.
+        # Waiting tasks are grouped by their requirements. A group needs the same agent, so read one task of each group.
         samples = self._sample_unplaceable_tasks()
         overdue = self._find_overdue(samples)
         if not overdue:
-            # Reading many samples each second would slow the leader's other work, so the pause grows with them.
+            # Reading many tasks slows the leader, so pause one interval longer for every SAMPLES_PER_INTERVAL tasks.
             return SCAN_INTERVAL * (1 + len(samples) // SAMPLES_PER_INTERVAL)
         self._fail_groups(overdue)
         return SCAN_INTERVAL
@@ -99,7 +101,8 @@ class PinnedTaskScan(Service):
             agent = _missing_agent(task, live_agents)
             if not agent:
                 continue
-            # An agent can be unavailable to some projects or kinds of task only, so each of them has its own timer.
+            # Each project has its own timer, because an agent may be unavailable to one project only. Rollouts
+            # (workflows that run on each of several agents) are timed apart too: they can't use borrowed agents.
             absence = _Absence(agent, task.project, task.trust.in_rollout)
             absent_since[absence] = self._absent_since.get(absence, now)
             if now - absent_since[absence] >= self._grace_period:
@@ -107,6 +110,7 @@ class PinnedTaskScan(Service):
         self._absent_since = absent_since
         if not overdue:
             return []
+        # An agent that is missing in the registry is still running if it has a lease. Its tasks keep waiting.
         still_running = self._find_unregistered_but_running({agent for _, agent in overdue}, live_agents)
         return [(task, agent) for task, agent in overdue if agent not in still_running]
 

@@ -58,11 +58,12 @@ class ClockJumpCorrector:
         return bool(ids_ahead or self._unchecked_ids)
 
     def undo_rewinds(self, all_due: Sequence[DueSchedule], now: float) -> bool:
-        """Restore the schedules that were set back with a wrong clock, now that the clock is right again.
+        """Move rewound schedules forward again after the clock was corrected. Returns whether any was moved.
 
-        Without this, all scheduled times between the wrong time and now, perhaps since 1970, would count as missed.
-        Returns whether any schedule was restored.
+        For example, the clock jumps to 1970, and the schedules are rewound to 1970. When the clock is corrected, all
+        their runs since 1970 would count as missed.
         """
+        # Check only the schedules that are more than a day overdue, which suggests such a jump.
         ids_behind = [due.schedule_id for due in all_due if due.state.next is not None and due.state.next < now - DAY]
         restored = [self._undo_rewind(stored, now) for stored in self._read_schedules(ids_behind)]
         return any(restored)

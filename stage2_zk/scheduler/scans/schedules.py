@@ -82,9 +82,10 @@ class ScheduleScan(Service):
         return not self._ids_to_recompute
 
     def _correct_clock_jumps(self, due_schedules: Sequence[DueSchedule], now: float) -> bool:
-        """Set schedules back if the clock has jumped back, and forward again if it has returned.
+        """Adjust the schedules after a jump of the clock. Returns whether one was adjusted, or more remain to check.
 
-        Returns whether a correction was made or is still in progress.
+        If the clock jumps from 12:00 back to 9:00, the schedules are rewound to 9:00, so that they keep running. If the
+        clock is corrected later, the rewind is undone.
         """
         return self._clock_jump_corrector.rewind_next_batch(now) or self._clock_jump_corrector.undo_rewinds(
             due_schedules, now
@@ -180,6 +181,7 @@ class ScheduleScan(Service):
         changed = [stored.due for stored in with_next_time if self._has_other_next_time(stored)]
         if changed:
             log.info("the next times of %d schedules change, because the rules of their time zones did", len(changed))
+            # Handle them like due schedules. That stores their new next times, and starts only runs that are due.
             self._run_due_schedules(changed, self._store.now())
 
     def _has_other_next_time(self, stored: StoredSchedule) -> bool:

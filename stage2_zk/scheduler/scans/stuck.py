@@ -49,10 +49,12 @@ class StuckTaskScan(Service):
         may_have_started: Callable[[Task], bool] = lambda _: False,
         without_bus_delay: Callable[[Sequence[Task]], list[Task]] = list,
     ) -> None:
-        """Set after how many seconds a task that its agent has not started is sent again, and is requeued.
+        """Set up a scan for assigned tasks that their agents don't start. `dispatches` sends messages to agents.
 
-        A task is not requeued if `may_have_started` returns True for it. `without_bus_delay` drops from a list the
-        tasks whose lateness may be the message bus's fault, so those are not requeued either.
+        After `resend_after` seconds, such a task is sent again. After `requeue_after` seconds, it is requeued.
+
+        Two functions can prevent the requeue. `may_have_started` returns whether the task may be running already.
+        `without_bus_delay` filters out the tasks that may be late because the message bus is slow.
         """
         self._store = store
         self._dispatches = dispatches
@@ -66,22 +68,26 @@ class StuckTaskScan(Service):
 
     def step(self) -> float:
         """Resend the assigned tasks that have not started in time, and requeue those that still don't start."""
+        # SCHEDULED means assigned to an agent, and DISPATCHED means also sent to it.
         unsent = self._store.in_status_longer_than(Status.SCHEDULED, self._resend_after, SCRIPT_BATCH_SIZE)
         late = self._store.in_status_longer_than(Status.DISPATCHED, self._resend_after, SCRIPT_BATCH_SIZE)
-        sent_once = [task for task in late if (task.task_id, task.attempt) not in self._resent]
-        self._resend([*unsent, *sent_once])
+        not_yet_resent = [task for task in late if (task.task_id, task.attempt) not in self._resent]
+        self._resend([*unsent, *not_yet_resent])
+        # Every late task has been resent by now, in this step or an earlier one. Once is enough.
         self._resent = {(task.task_id, task.attempt) for task in late}
         self._requeue(self._find_stuck(late))
         return SCAN_INTERVAL
 
     def _find_stuck(self, late: list[Task]) -> list[Task]:
         """Return the tasks that their agents have not started for `requeue_after` seconds, although they could have."""
-        very_late = self._store.in_status_longer_than(Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE)
-        # A task also looks late if the message bus is slow. Testing the bus takes several steps of this scan, so
-        # the test already begins for the tasks that are only a little late.
-        not_started = [task for task in late + very_late if not self._may_have_started(task)]
+        late_enough_to_requeue = self._store.in_status_longer_than(
+            Status.DISPATCHED, self._requeue_after, SCRIPT_BATCH_SIZE
+        )
+        # A slow message bus also makes tasks late. `_without_bus_delay` rules that out with test messages, which take
+        # a while. It gets the `late` tasks too, so that their test has finished before they are due for a requeue.
+        not_started = [task for task in late + late_enough_to_requeue if not self._may_have_started(task)]
         delayed_by_agent = {Attempt.of(task) for task in self._without_bus_delay(not_started)}
-        return [task for task in very_late if Attempt.of(task) in delayed_by_agent]
+        return [task for task in late_enough_to_requeue if Attempt.of(task) in delayed_by_agent]
 
     def _resend(self, tasks: Sequence[Task]) -> None:
         """Send each agent one dispatch with its tasks, and mark the tasks as DISPATCHED."""
