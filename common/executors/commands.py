@@ -57,13 +57,13 @@ def marker_variables(task: Task) -> dict[str, str]:
 
 
 def attempt_environment(task: Task, base: Mapping[str, str], directory: str, progress_file: str = "") -> dict[str, str]:
-    """Return the environment of an attempt. The task's `env` overrides `base`, but not the marker variables."""
+    """Return the environment variables for a task's process: `base`, the task's own `env`, and those of dts."""
     environment = {
         **base,
         "HOME": base.get("HOME", directory),
         # Temporary files are deleted with the task's directory.
         "TMPDIR": directory,
-        # Shells show this path instead of the resolved one.
+        # The working directory. Without $PWD, shells would show it with its symbolic links resolved.
         "PWD": task.spec.cwd or task.paths.files or directory,
     }
     if task.traceparent:
@@ -72,10 +72,12 @@ def attempt_environment(task: Task, base: Mapping[str, str], directory: str, pro
         environment["TRACESTATE"] = task.tracestate
     if progress_file:
         environment[PROGRESS_VARIABLE] = progress_file
+    # A task of a job or workflow gets variables like TASK_RUN.
     environment.update(task.run_variables)
     environment.update(task.spec.env)
-    if task.paths.files:
+    if task.paths.files:  # the directory with the files that were submitted with the task
         environment[FILES_VARIABLE] = task.paths.files
+    # The agent finds the task's processes by variables like TASK_ID. They come after `env`, so it can't change them.
     environment.update(marker_variables(task))
     environment["TASK_NAME"] = task.spec.name
     environment["DTS_AGENT"] = task.agent
@@ -123,7 +125,7 @@ class CommandRunner:
         self._owner: tuple[int, int] | None = None
         if context.user:
             self._owner = (context.user.uid, context.user.gid)
-        self._inherited = inherited_environment(context)
+        self._inherited_environment = inherited_environment(context)
         self.short_path = self._directories.short_path
         """Shortens a path through a link, because the path of a Unix socket in TMPDIR can have only 107 bytes."""
 
@@ -172,7 +174,7 @@ class CommandRunner:
             result_with_warnings = with_killed_programs(result, task.spec)
             return with_input_warnings(result_with_warnings, input_warnings)
         finally:
-            # Never reuse the directory of a sandboxed task, which may have sent its descriptor to another sandbox.
+            # A sandboxed task may have given another sandbox access to its directory, so that is never reused.
             reusable = _all_processes_have_ended(result) and not self._context.sandbox
             self._close_progress_file(task, progress_dir, reusable=reusable)
             if reusable:
@@ -183,12 +185,13 @@ class CommandRunner:
                 remove_directory(dependency_results_dir)
 
     def _close_progress_file(self, task: Task, directory: Directory | None, *, reusable: bool) -> None:
-        """Stop watching the attempt's progress file. Keep its directory for another task only if it is unchanged."""
+        """Stop watching the attempt's progress file, and reuse or delete the `directory` that was made for it."""
         if directory is None:
             return
-        used = not directory.is_unchanged()
-        self._context.progress.close(task, used=used)
-        if reusable and not used:
+        # The directory starts empty. A task that reports progress changes it by creating the progress file.
+        directory_was_used = not directory.is_unchanged()
+        self._context.progress.close(task, used=directory_was_used)
+        if reusable and not directory_was_used:
             self._progress_directories.release(directory)
         else:
             directory.remove()
@@ -258,12 +261,14 @@ class CommandRunner:
 
         Returns that directory, or None if the task has no dependencies, and a list of warnings. Raises OSError.
         """
+        # `spec.needs` names the dependencies, and `task.needed` has their results.
         has_dependencies = task.needed or task.spec.needs
         if not has_dependencies:
             return None, []
         needs_dir = self._directories.make_needs()
         try:
             writer = NeedsWriter(needs_dir, cancelled, str(task.spec.content))
+            # Small results may have arrived together with the task. Otherwise they are fetched now.
             results_sent_with_task = task.granted_needs
             if results_sent_with_task:
                 result_warnings = writer.write_granted(results_sent_with_task)
@@ -293,9 +298,11 @@ class CommandRunner:
 
     def build_command(self, task: Task, argv: Sequence[str], directory: str, progress_file: str = "") -> Command:
         """Return the Command that runs `argv` for this attempt. `directory` is the attempt's private directory."""
+        # Use a short link to the directory, because the path of a Unix socket in it has a length limit.
         directory = self.short_path(directory)
         paths = task.paths
         if self._context.sandbox:
+            # Let the sandboxed task write to its directory and to its progress file.
             writable = [directory]
             if progress_file:
                 writable.append(str(Path(progress_file).parent))
@@ -306,14 +313,14 @@ class CommandRunner:
         return Command(
             argv=argv,
             cwd=task.spec.cwd or task.paths.files or directory,
-            env=attempt_environment(task, self._inherited, directory, progress_file),
-            mark=marker_variables(task),
+            env=attempt_environment(task, self._inherited_environment, directory, progress_file),
+            mark=marker_variables(task),  # environment variables that identify the task's processes
             timeout=task.spec.timeout,
-            grace=self._context.grace,
-            linger=self._context.linger,
+            grace=self._context.grace,  # seconds between SIGTERM and SIGKILL
+            linger=self._context.linger,  # seconds that background processes may outlive the main process
             limits=limits,
             user=self._context.user,
-            own_cwd=bool(task.spec.cwd),
+            own_cwd=bool(task.spec.cwd),  # whether the task chose its working directory
             sandbox=self._context.sandbox,
             paths=paths,
         )

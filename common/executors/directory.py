@@ -64,7 +64,7 @@ class AttemptDirectories:
     def create(self, task: Task, files: Mapping[str, str | bytes]) -> str:
         """Create the attempt's directory with these files (name to content). Raises OSError.
 
-        Returns its absolute path as a string, which is faster than the Path of `make`.
+        Returns its absolute path as a string, because Path objects are slow.
         """
         short_id = task.task_id[-_TASK_ID_SUFFIX_LENGTH:]
         directory = self._make_directory(f"{short_id}.{task.attempt}")
@@ -126,7 +126,7 @@ class AttemptDirectories:
             raise
 
     def _make_directory(self, name: str) -> str:
-        """Return the path of an empty private directory. Renames a free one if possible, which is faster."""
+        """Return the path of an empty private directory. For speed, it reuses one of an earlier task if possible."""
         directory = f"{self._path_prefix}{name}"
         with contextlib.suppress(IndexError):  # there is no free directory
             free_path = self._free_directories.pop()
@@ -139,16 +139,17 @@ class AttemptDirectories:
             self._work_dir.mkdir(0o700, parents=True, exist_ok=True)
             os.mkdir(directory, 0o700)  # noqa: PTH102
         except FileExistsError:
-            # Left by a killed agent, or in use by a task whose id ends alike or by another system with the same ids.
+            # The name is taken, so add a random suffix. A killed agent may have left the directory behind,
+            # or another task has the same short id.
             return tempfile.mkdtemp(prefix=f"{name}.", dir=self._work_dir)
         return directory
 
 
 def _rename_if_unchanged(directory: str | Path, new_path: str) -> bool:
-    """Rename a directory if it is still empty, with its first owner and mode. Returns whether it did."""
-    if library := loaded_library():
-        # The same in one C call, because after each system call Python's threads compete for the GIL.
-        return bool(library.set_free(os.fsencode(directory), os.fsencode(new_path)))
+    """Rename a directory if it is empty and its owner and mode have not changed. Returns whether it did."""
+    if c_library := loaded_library():
+        # `set_free` checks and renames in one C call. In Python, each system call would compete for the GIL again.
+        return bool(c_library.set_free(os.fsencode(directory), os.fsencode(new_path)))
     return _is_unchanged(directory) and _rename_without_replacing(directory, new_path)
 
 

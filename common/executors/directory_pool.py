@@ -63,7 +63,8 @@ class DirectoryPool:
         """Create a private directory, and record its fingerprint, so that later changes can be detected."""
         self._work_dir.mkdir(0o700, parents=True, exist_ok=True)
         path = tempfile.mkdtemp(prefix=self._prefix, dir=self._work_dir)
-        # The clock of file systems is coarse. With an earlier time, even an immediate change is visible.
+        # File timestamps are coarse, so a change right after the creation might not change the modification time.
+        # Setting that time into the past makes every change visible.
         backdated = time.time_ns() - _BACKDATE_NANOSECONDS
         os.utime(path, ns=(backdated, backdated))
         if owner:

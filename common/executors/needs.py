@@ -62,10 +62,9 @@ def granted_results(task: Task) -> list[NeededResult]:
 
 
 def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
-    """Return the result with warnings about the task's input from other tasks. The status does not change.
+    """Add warnings about the input that a task got from other tasks to its result. The status does not change.
 
-    An input is masked if a secret in it was hidden, so that the task did not get the real value. It is incomplete if a
-    part of it is missing.
+    "Masked" means that a secret in the input was hidden. "Incomplete" means that a part of the input is missing.
     """
     if not warnings:
         return result
@@ -73,6 +72,7 @@ def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
         result = result.warn("masked-input", f"{masked}; give this task the secret instead")
     if incomplete := _first_of_type(warnings, _IncompleteInput):
         result = result.warn("incomplete-input", str(incomplete))
+    # Only those two kinds have a warning code. The error text shows the first warning of any kind.
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
     summary = f"warning: {warnings[0]}{more}"
     error = f"{result.error}; {summary}" if result.error else summary

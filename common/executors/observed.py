@@ -11,9 +11,10 @@ from common.text.syntax.shell import shell_and_script
 
 def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
     """Return the result with a warning if background processes were killed, unless the task opts out of that."""
+    # A script can turn a kind of warning off with a `dts:` comment. `ignored` returns those kinds.
     if not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
         return result
-    # A script that kills its watchdog or heartbeat leaves the `sleep` of that subshell behind.
+    # A script may start a timer like `(sleep 60; ...) &` and later `kill` it. The leftover `sleep` is harmless.
     if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
         return result
     return _warn_if_successful(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
@@ -21,6 +22,7 @@ def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
 
 def with_shell_error(result: Result, spec: TaskSpec, error: str) -> Result:
     """Return the result with a warning about an `error` that the shell printed, unless the task opts out of that."""
+    # A script can turn a kind of warning off with a `dts:` comment. `ignored` returns those kinds.
     if not error or Kind.SHELL_ERROR in ignored(spec.content):
         return result
     return _warn_if_successful(result, spec, SHELL_ERROR, error)

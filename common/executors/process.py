@@ -67,27 +67,29 @@ def run_process(
         return limit_failure(error)
     except OSError as error:
         return spawn_failure(command, error)
-    # The fast way is the launcher, which starts the program directly inside its cgroup. `spawn` is the fallback.
+    # There are two ways to start the program. The launcher is fast, because it starts it directly inside its cgroup.
+    # If that is not possible, `start_in_group` below starts it and then moves it there.
     launched = _try_to_launch(command, process_group, cancelled_fd, start)
     # The launcher also waits for the program until it prints, so a short program may have ended already.
     if launched and launched.ended:
         return _result_of_ended_program(launched, process_group, output)
     try:
         if launched:
+            # If memory runs out, Linux should kill the task and not the agent.
             raise_oom_score(launched.pid)
             process: Process = Child(launched.pid)
             output_fd = launched.output_fd
-            exit_fd = _exit_fd_of_launched(launched)
-            waited = launched.waited_seconds
+            exit_fd = _exit_fd_of_launched(launched)  # becomes readable when the process exits
+            seconds_already_waited = launched.waited_seconds
         else:
             output_fd, process = start_in_group(command, process_group, start or spawn)
             exit_fd = open_exit_fd(process.pid)
-            waited = 0.0
+            seconds_already_waited = 0.0
     except (OSError, ValueError) as error:
         process_group.release()
         return spawn_failure(command, error)
     monitor = _ProcessMonitor(command, process, output_fd, exit_fd, process_group, cancelled, output)
-    return monitor.wait_for_result(cancelled_fd, waited)
+    return monitor.wait_for_result(cancelled_fd, seconds_already_waited)
 
 
 def run_started(
@@ -119,13 +121,13 @@ def _exit_fd_of_launched(launched: LaunchedProgram) -> int | None:
 def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGroup, output: Output) -> Result:
     """Read the output of a short program that has ended already, free its process group, and return its result.
 
-    The result includes a record of which processes were killed, and whether it is certain that none is left.
+    The result's `proof` records which leftover processes were killed, and whether all have certainly ended.
     """
     exit_code = launched.exit_code
     terminator = None
     try:
         if exit_code != 0:
-            # A retry may follow, which must not overlap with escaped processes. After a success they keep running.
+            # The task may be retried, and must not run twice at once. So kill the processes that left its group.
             terminator = Terminator(process_group)
             terminator.kill_escaped()
         if launched.output_fd >= 0:
@@ -136,8 +138,7 @@ def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGr
         if launched.output_fd >= 0:
             os.close(launched.output_fd)
         surely_none_left = process_group.release(exit_code)
-    # There is no terminator only if the exit code is 0.
-    if terminator is None:
+    if terminator is None:  # the exit code is 0
         return _success_result(process_group.tracking_method, certain=surely_none_left)
     termination_record = terminator.proof(ended_at=time.monotonic(), certain=surely_none_left)
     result = exit_result(exit_code, limits_reached)
@@ -146,9 +147,10 @@ def _result_of_ended_program(launched: LaunchedProgram, process_group: ProcessGr
 
 @cache
 def _success_result(tracking_method: str, *, certain: bool) -> Result:
-    """Return the result for exit code 0. `certain` is whether it is certain that no process is left.
+    """Return the result for exit code 0. It is cached, because most programs end like this.
 
-    It is cached, because most programs end like this.
+    `tracking_method` is how the agent found the task's processes, such as "cgroup". `certain` is True if all of them
+    have certainly ended.
     """
     return Result(Status.SUCCESS, None, 0, proof=TerminationProof(tracking_method, certain))
 

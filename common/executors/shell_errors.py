@@ -54,6 +54,7 @@ class ShellErrorWatch:
     _examined_lines = 0
 
     def __init__(self, output: Output, spec: TaskSpec, file: str = "") -> None:
+        """Watch the `output` of the task `spec` for errors of its shell. `file` is its script's name, if it has one."""
         self._output = output
         self._spec = spec
         self._script_name = file
@@ -63,7 +64,7 @@ class ShellErrorWatch:
         self._output.write(data)
         if self.error:
             return
-        # Shells write an error in several parts.
+        # A line may arrive in several parts. Keep an unfinished line for the next call, up to _MAX_LINE_BYTES of it.
         data = self._partial_line + data
         end_of_lines = data.rfind(b"\n") + 1
         partial_line_start = max(end_of_lines, len(data) - _MAX_LINE_BYTES)
@@ -71,6 +72,7 @@ class ShellErrorWatch:
         # Every shell error has a colon, as in `sh: 1: let: not found`.
         if b":" in data:
             self.error = self._find_error(data, end_of_lines)
+        # Count the bytes, because `_find_error` switches to a cheaper search when the output gets long.
         self._searched_bytes += end_of_lines
 
     def _find_error(self, data: bytes, end: int) -> str:

@@ -97,7 +97,8 @@ class ServiceHealth:
             self.last_failure = now
             self.error = error
             return
-        # An outage is over with the first success. An unexpected error may return after some idle steps.
+        # A DtsError, such as a Redis outage, is over as soon as a step succeeds. Any other error may be a bug that
+        # only some steps hit, so it is cleared only after RECOVERY_PERIOD without failures.
         error_was_expected = isinstance(self.error, DtsError)
         if error_was_expected or now - self.last_failure >= RECOVERY_PERIOD:
             self.error = None
@@ -195,10 +196,11 @@ class _Runner:
     def _sleep(self, seconds: float) -> None:
         """Sleep for the `seconds` that the last step has returned, or longer if the service is idle."""
         idle_period = self._idle_period()
-        # A step that returns 0 has more work, unless it blocks while it waits for work. Such services have `interrupt`.
+        # A step returns 0 if it has more work. The exception is a service that waits inside its step, such as a queue
+        # consumer: it returns 0 even when it is idle. Only such a service has an `interrupt` function.
         has_more_work = seconds == 0 and not self._service.interrupt
-        may_sleep_longer = idle_period > 0 and idle_period >= seconds
-        if may_sleep_longer and not has_more_work:
+        idle_period_applies = idle_period > 0 and idle_period >= seconds
+        if idle_period_applies and not has_more_work:
             # Sleep until a multiple of the period, so that idle services wake together, which costs less.
             seconds = seconds_until_tick(idle_period, self._clock.monotonic())
         if seconds <= 0:
@@ -210,6 +212,7 @@ class _Runner:
     def _idle_period(self) -> float:
         """Return the seconds between two steps of an idle service, or 0 if the service is not idle."""
         service = self._service
+        # `idle_rest` is an optional function. It returns how long the service may sleep, or 0 if there is work.
         if service.idle_rest and service.may_idle():
             return service.idle_rest()
         return 0
@@ -227,6 +230,7 @@ class _Runner:
             self._log.error("step failed, and is tried again until it works", exc_info=error)
 
     def _log_recovery(self) -> None:
+        """After a successful step, log that the service works again if the previous step had failed."""
         if self._last_error:
             self._last_error = ""
             self._log.info("going on")

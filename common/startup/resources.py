@@ -96,7 +96,7 @@ class Resources:
 
     @cached_property
     def status_updates(self) -> "Queue[StatusUpdate]":
-        """The message queue into which this process puts status updates of tasks. Don't read from it."""
+        """The message bus's queue for status updates of tasks. Use it only to send; the task-manager reads it."""
         return self.bus.status()
 
     def check_neighbours(self, pause: Callable[[float], bool], lost: threading.Event | None = None) -> bool:

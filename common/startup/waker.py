@@ -83,9 +83,9 @@ class WorkTracker:
         _wake_services(self.mark_active(seconds))
 
     def mark_active(self, seconds: float = 0.0) -> list[Service]:
-        """Record that there is work, so that the services that handle it stay awake for `seconds` or a default time.
+        """Record that there is work. The background services that handle it stay awake for `seconds` or a default time.
 
-        Returns the services that were asleep. The caller must wake them.
+        These services sleep while there is no work. If they were asleep, they are returned for the caller to wake.
         """
         with self._lock:
             deadline = self._waker.clock.monotonic() + (seconds or self.default_awake_seconds)
@@ -102,9 +102,10 @@ class WorkTracker:
     def mark_idle(self, checked_at: float) -> None:
         """Let the services sleep, because a check of the store at the time `checked_at` has found no work for them."""
         with self._lock:
-            # New work moves `awake_until` into the future, and the check may have missed that work.
-            work_arrived_since_check = self.awake_until > checked_at
-            self._idle = not work_arrived_since_check
+            # `mark_active` sets `awake_until` a little into the future whenever work arrives.
+            # If that time is after the check, the check may have missed the work.
+            may_have_missed_work = self.awake_until > checked_at
+            self._idle = not may_have_missed_work
 
     def watched_keys(self) -> set[str]:
         return {*self.keys, *self.due_keys, *self.change_keys}
@@ -163,11 +164,14 @@ class Waker(Service):
     after_crash = close
 
     def _give_consumers_a_head_start(self, services: Sequence[Service]) -> None:
-        """Wake the queue consumers before the other services, so that periodic scans don't delay a new task."""
+        """Wake the queue consumers, and pause briefly. The caller wakes the other services afterwards.
+
+        The pause keeps periodic scans from delaying a new task.
+        """
         # Only a consumer blocks while it reads a queue, so only a consumer has a function to interrupt that read.
         consumers = [service for service in services if service.interrupt]
         _wake_services(consumers)
-        self.clock.wait(threading.Event(), HEAD_START_SECONDS)
+        self.clock.wait(threading.Event(), HEAD_START_SECONDS)  # a plain sleep: nothing sets this event
 
     def _poll_store(self) -> float:
         """Wake the services that have work, and let the others sleep. Returns the monotonic time of the next poll."""

@@ -63,7 +63,7 @@ GUARDS: Mapping[str, Guard] = {
         stage=2,
         prevents="I7",
         edits=[
-            Edit("stage1_mvp/agent", "if too_late and not self._survives():", "if False:"),
+            Edit("stage1_mvp/agent", "if too_late and not self._may_run_without_lease():", "if False:"),
             Edit("stage1_mvp/agent", "self._on_deadline(deadline)", "pass"),
         ],
         tasks=[LONG],

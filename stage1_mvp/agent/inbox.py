@@ -70,8 +70,8 @@ class TaskInbox:
             self._recover_lost_grants()
             self._next_lost_grant_check = self._clock.monotonic() + LOST_GRANT_CHECK_INTERVAL
         if self._queue_was_empty:
-            # No task waits, so the next claim is less urgent than starting the tasks of the last one.
-            self._let_claimed_tasks_start()
+            # The previous claim emptied the queue, so this one is not urgent. Let the claimed tasks start first.
+            self._pause_for_starting_tasks()
         try:
             granted = self._claim(min(limit, SCRIPT_BATCH_SIZE), timeout)
         except Exception:
@@ -79,11 +79,12 @@ class TaskInbox:
             self._next_lost_grant_check = 0.0
             self._queue_was_empty = False
             raise
-        # If more tasks are queued, the next claim follows soon. Sending results along with it saves a round trip.
+        # `_claim` has just updated `_queue_was_empty`. If tasks are still queued, the next claim follows soon.
+        # Results are then sent along with that claim, which saves a round trip.
         self._set_piggybacking(enabled=not self._queue_was_empty)
         return granted
 
-    def _let_claimed_tasks_start(self) -> None:
+    def _pause_for_starting_tasks(self) -> None:
         """Sleep for a moment, so that the tasks that were just claimed get the processor first."""
         self._clock.wait(threading.Event(), YIELD_SECONDS)
 
@@ -109,11 +110,11 @@ class TaskInbox:
         return self._accept_grant(granted, limit)
 
     def _accept_grant(self, granted: list[Task] | None, limit: int) -> list[Task]:
-        """Return the granted tasks that the agent does not have yet, and note whether the queue is empty."""
+        """Handle Redis's reply to a claim for `limit` tasks. Returns the `granted` tasks that are new to the agent."""
         if granted is None:
             # Redis has refused the claim, because the agent's lease has expired. Another thread handles that.
             granted = []
-        # `limit` is at most what one claim can grant, so fewer tasks mean that no more are ready.
+        # Redis returns fewer tasks than requested only if the queue has no more.
         self._queue_was_empty = len(granted) < limit
         if granted:
             failpoint("start-granted")

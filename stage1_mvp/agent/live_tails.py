@@ -37,8 +37,9 @@ class LiveTails:
     def read(self, running: Iterable[RunningAttempt], *, watched: bool) -> list[LogChunk]:
         """Return the newest unreported output of the attempts with long logs, like `tail -f` with a rate limit.
 
-        The rate limit is higher if a user is watching. Report the beginning of each log before these chunks.
+        The rate limit is higher if a user is watching. The caller must send the beginning of each log first.
         """
+        # The beginning of a log (its head) has a size limit. `full_head` is nonzero if the log has outgrown it.
         with_long_log = [attempt for attempt in running if attempt.result is None and attempt.output.full_head()]
         # Rebuilding the dict also drops the tails of attempts that have ended.
         self._tails = {attempt: self._tails.get(attempt) or _LiveTail(attempt) for attempt in with_long_log}

@@ -41,15 +41,14 @@ class Outbox:
         """Read the new output and progress of these attempts, and return all chunks that are not reported yet."""
         with self._lock:
             # New output is appended to an attempt's last chunk, because many small chunks would waste memory.
-            # Each attempt has its own Task object, so `id` identifies the attempt.
-            last_chunk_index_by_task = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
+            # So find each attempt's last chunk. Attempts never share a Task object, so its `id` is the key.
+            last_chunk_indexes = {id(chunk.task): index for index, chunk in enumerate(self._chunks)}
             for attempt in running:
                 if attempt.result is None:
                     self._read_progress(attempt)
-                # Check again, because the attempt may have ended meanwhile. Its remaining output then goes with its
-                # result.
+                # Another thread may have just ended the attempt. In that case its result carries the remaining output.
                 if attempt.result is None:
-                    self._read_output(attempt, last_chunk_index_by_task.get(id(attempt.task)))
+                    self._read_output(attempt, last_chunk_indexes.get(id(attempt.task)))
             return [*self._chunks, *self._unreported_progress.values()]
 
     def _read_progress(self, attempt: RunningAttempt) -> None:

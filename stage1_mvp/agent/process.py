@@ -143,7 +143,7 @@ class AgentProcess:
         )
 
     def _check_users_and_directory(self) -> str:
-        """Return why tasks can't start, or '' if they can."""
+        """Check the Unix users that run tasks, and the work directory. Returns why tasks can't start, or ''."""
         if self._users:
             problem = self._users.check()
             if problem:

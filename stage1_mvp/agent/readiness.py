@@ -51,8 +51,10 @@ class Readiness(Service):
         self._logged_problem: str | None = None
 
     def step(self) -> float:
-        """Run the readiness checks, and publish the first problem. Returns the seconds until the next check."""
-        # Each check returns the text of a problem, '' if there is none, or None if that is not known yet.
+        """Check whether the agent can run tasks, and publish the result. Returns the seconds until the next check.
+
+        Each check returns one of three values: an error text if it fails, '' if it passes, or None if it is pending.
+        """
         results = [check() for check in self.checks]
         problems = [result for result in results if result]
         if problems:
@@ -62,16 +64,19 @@ class Readiness(Service):
             return PENDING_CHECK_INTERVAL
         else:
             self.ready.set()
+            # The agent can run tasks. It must also be registered, so that schedulers can find it.
             problem = self.check_registration()
-        # A problem with sending takes precedence, because it keeps the leader from evicting the agent.
+        # Check that the agent can send messages, such as results. This problem is published before any other,
+        # because the leading scheduler must see it: it then leaves the agent's tasks with the agent.
         send_problem = self.check_sending()
         problem = send_problem or problem
         self._log_if_changed(problem)
         self._store_in_lease(problem or "")
         self.first_check_done.set()
+        # Give the tasks that have not started back to the scheduler. That needs a message, so sending must work.
         if problem and not send_problem:
             self.release_waiting_tasks()
-        if problem is None:
+        if problem is None:  # the registration is pending
             return PENDING_CHECK_INTERVAL
         return next_tick(CHECK_INTERVAL)
 

@@ -95,12 +95,13 @@ class Reporter(Service):
     def report_results(self) -> None:
         """Write the results of ended attempts to disk, and report them.
 
-        The results are left to another thread if that thread is reporting already, or if its next request for new tasks
-        will carry them (`piggybacking`). So a busy agent reports many results at once.
+        A busy agent reports many results at once. So this method leaves the results to another thread in two cases:
+        - `piggybacking` is on: the next request for new tasks will carry them.
+        - Another thread is reporting already.
         """
         while self._has_results():
             if self.piggybacking or not self._try_acquire_report_lock():
-                # Until the other thread gets to these results, they are only in memory, and a crash would lose them.
+                # The other thread may be stuck on a slow store. Then save the results now, so no crash loses them.
                 self._write_to_disk_if_report_is_slow()
                 return
             try:
@@ -115,8 +116,10 @@ class Reporter(Service):
     def step(self) -> float:
         """Report the starts and the output of running tasks, and all results that still wait."""
         has_attempts = self._running_attempts.wait_for_attempt(IDLE_TIMEOUT)
+        # A busy agent sends its results along with its requests for new tasks (piggybacking).
         if self._can_leave_results_to_piggybacking():
             self._spooler.try_write_results()
+            # Check again soon, because the results would wait if those requests stopped.
             return LIVE_OUTPUT_INTERVAL / 2
         running = self._report_starts_and_results()
         # Other threads may have left their results to this one while it held the lock.
@@ -174,7 +177,10 @@ class Reporter(Service):
         return reply
 
     def _report_starts_and_results(self) -> list[RunningAttempt]:
-        """Report which attempts have started, and all waiting results. Returns the long-running attempts."""
+        """Report the starts of long-running attempts, and all waiting results. Returns the long-running attempts.
+
+        A short attempt needs no report of its start, because its result includes the start.
+        """
         # This flag keeps other threads from taking the lock again and again, which would starve this thread.
         self._background_thread_wants_lock = True
         try:
@@ -186,7 +192,8 @@ class Reporter(Service):
                 return running
         finally:
             self._background_thread_wants_lock = False
-            # Stop holding results back for the next request for tasks, because that request may not come soon.
+            # While `piggybacking` is on, results wait to be sent with the next request for new tasks.
+            # An agent whose slots are all busy sends no such request, so turn it off.
             self.piggybacking = False
 
     def _report_starts(self, attempts: Sequence[RunningAttempt]) -> None:

@@ -83,7 +83,7 @@ class TaskRunner(Service):
     def _receive_timeout(self, free_slots: int) -> float:
         """Return how many seconds to wait for new tasks."""
         is_idle = free_slots == self._settings.slots
-        # A long wait saves wake-ups, and `interrupt` can end it when the process stops.
+        # A long wait saves CPU, but would delay a shutdown. So it needs `interrupt`, an optional function that ends it.
         if is_idle and self.interrupt:
             return INTERRUPTIBLE_WAIT
         return RECEIVE_TIMEOUT

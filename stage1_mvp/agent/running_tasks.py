@@ -125,7 +125,7 @@ class RunningAttempts:
         self._ended_attempts: list[tuple[RunningAttempt, Result]] = []
         self._busy_slots = 0
         self._slots = 0
-        self._expected_free_slots = 0
+        self._slots_expected_free_soon = 0
         """How many slots `expect_short_attempts` expects to be free again soon."""
         self._wanted_slots = 0
         """How many free slots the thread in `wait_for_free_slots` waits for; 0 if no thread waits."""
@@ -155,6 +155,7 @@ class RunningAttempts:
 
     def finish(self, attempt: RunningAttempt, result: Result) -> None:
         """Set the result of an attempt, free its slot, and report the result."""
+        # This hook may replace the result. By default it returns the result unchanged.
         result = self.on_ended(attempt, result)
         with self._lock:
             attempt.ended_at = time.monotonic()
@@ -164,7 +165,7 @@ class RunningAttempts:
             self._notify_if_enough_free_slots()
             if self._busy_slots == 0:
                 self._idle.notify_all()
-        attempt.cancelled.close()
+        attempt.cancelled.close()  # frees the file descriptor that signals a cancellation
         self.report_results()
 
     def remove(self, attempts: Iterable[RunningAttempt]) -> None:
@@ -232,16 +233,18 @@ class RunningAttempts:
     def wait_for_free_slots(self, slots: int, timeout: float) -> int:
         """Wait up to `timeout` seconds until one of the agent's `slots` is free, and return how many are free.
 
-        Taking one task costs as much as taking many. So if most slots are busy, this waits a moment for more of them.
+        One request fetches many tasks as cheaply as one. So this may wait a moment longer, until more slots are free.
         """
         with self._lock:
             self._slots = slots
-            if self._expected_free_slots:
+            # If the tasks that have just started are expected to be short, give them a moment to end.
+            if self._slots_expected_free_soon:
                 self._wait_for_short_attempts()
             min_batch_size = slots // 4
             free_slots = self._free_slots()
             if free_slots > min_batch_size:
                 return free_slots
+            # Most slots are busy. Wait for the first free slot, and then briefly for a whole batch.
             self._wait_until_slots_free(1, timeout)
             self._wait_until_slots_free(min_batch_size, MORE_SLOTS_TIMEOUT)
             return self._free_slots()
@@ -252,7 +255,7 @@ class RunningAttempts:
         The next `wait_for_free_slots` then waits up to SHORT_ATTEMPTS_TIMEOUT seconds for those attempts to end.
         """
         with self._lock:
-            self._expected_free_slots = self._free_slots()
+            self._slots_expected_free_soon = self._free_slots()
 
     def has_capacity_for(self, count: int) -> bool:
         """Internal. Return whether `count` further attempts may start even if no result is stored until then."""
@@ -294,8 +297,8 @@ class RunningAttempts:
 
     def _wait_for_short_attempts(self) -> None:
         """Give attempts that are expected to be short a moment to end, so that one request can refill their slots."""
-        self._wait_until_slots_free(self._expected_free_slots, SHORT_ATTEMPTS_TIMEOUT)
-        self._expected_free_slots = 0
+        self._wait_until_slots_free(self._slots_expected_free_soon, SHORT_ATTEMPTS_TIMEOUT)
+        self._slots_expected_free_soon = 0
 
     def _wait_until_slots_free(self, wanted: int, timeout: float) -> None:
         """Wait up to `timeout` seconds until `wanted` slots are free. The caller holds the lock."""

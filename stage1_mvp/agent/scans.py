@@ -76,9 +76,11 @@ class PromotionScan(Service):
     name = "promote"
 
     def __init__(self, store: CoreStore, agent: str) -> None:
+        """Set up the periodic scan that queues delayed tasks when they are due. `agent` is the id of this agent."""
         self._store = store
         self._agent = agent
-        self._sweep_cursor = 0
+        # The scan also pages through all PENDING tasks, to find those that are missing from their queue.
+        self._pending_tasks_offset = 0
         self._step_count = 0
 
     def step(self) -> float:
@@ -93,13 +95,13 @@ class PromotionScan(Service):
     def _restore_queue_entries(self) -> None:
         """Check the next page of PENDING tasks, and requeue those that are missing from their queue."""
         # Check only one page each time, so that a million waiting tasks cost no more than a few.
-        requeued, checked = self._store.restore_queue_entries(self._agent, self._sweep_cursor)
+        requeued, checked = self._store.restore_queue_entries(self._agent, self._pending_tasks_offset)
         reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
-            self._sweep_cursor = 0
+            self._pending_tasks_offset = 0
         else:
             # Requeued tasks may start at once and stop being PENDING. Don't count them, or others could be skipped.
-            self._sweep_cursor += checked - requeued
+            self._pending_tasks_offset += checked - requeued
         if requeued:
             log.warning("%d waiting tasks were in no queue; they are in it again", requeued)
 
@@ -159,15 +161,20 @@ class DependencyScan(Service):
     name = "judge"
 
     def __init__(self, store: CoreStore, actor: str, wait_for_wakeup: Callable[[float], bool]) -> None:
+        """Set up the service that queues tasks when their dependencies have ended.
+
+        `actor` is the name of this process in the tasks' history. `wait_for_wakeup(seconds)` blocks until a dependency
+        ends, and returns False after a timeout.
+        """
         self._store = store
         self._actor = actor
         self._wait_for_wakeup = wait_for_wakeup
 
     def step(self) -> float:
         """Wait until a task ends that other tasks depend on, and then queue or skip those tasks."""
-        # A long wait would delay a shutdown, unless the shutdown can interrupt it.
+        # A long wait would delay a shutdown. So it needs `interrupt`, an optional function that ends the wait.
         timeout = INTERRUPTIBLE_WAIT if self.interrupt else WAKEUP_TIMEOUT
         needed_task_ended = self._wait_for_wakeup(timeout)
         if needed_task_ended:
-            _promote_due_tasks(self._store, self._actor)
+            _promote_due_tasks(self._store, self._actor)  # `_actor` names this process in the tasks' history
         return 0

@@ -58,8 +58,10 @@ class StoreReport:
 def log_report_outcomes(results: Sequence[FinishedAttempt], outcomes: Sequence[tuple[Answer, Status | None]]) -> None:
     """Log which of these results the store has accepted, and warn of those that it has refused."""
     if log.isEnabledFor(logging.INFO):
+        # Log one line for all tasks with the same outcome, not one for each task.
         log_by_outcome(log, "reported", stored_result_log_entries(results, outcomes))
     for finished, (answer, status) in zip(results, outcomes, strict=True):
+        # `answer` is the store's reply. SAME means that it already had this result.
         if answer not in (Answer.OK, Answer.SAME):
             # Another attempt has begun, or the task was cancelled. This result does not count.
             log_fields = task_fields([(finished.task.task_id, finished.task.attempt)])

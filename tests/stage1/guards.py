@@ -133,7 +133,7 @@ GUARDS = (
     Guard(
         "an agent that can't renew its lease ends its tasks by itself",
         "stage1_mvp/agent/safety/lease.py",
-        (("if too_late and not self._survives():", "if False:"),),
+        (("if too_late and not self._may_run_without_lease():", "if False:"),),
         ("tests/stage2/test_registration_and_lease.py", "tests/stage1/test_fence.py"),
     ),
     Guard(

@@ -78,7 +78,7 @@ class ControlGroups:
         subreaper: bool = True,
     ) -> None:
         self._adopted_orphans = FenceOrphans(fence, adopted)
-        self._sees_all_orphans = subreaper
+        self._can_detect_all_orphans = subreaper
         self._boot_id = boot_id
         self._limits = limits or NO_LIMITS
         self._fence = fence
@@ -173,7 +173,7 @@ class ControlGroups:
         # The kernel can start a program inside one cgroup only, but some limits need additional (v1) cgroups.
         if not (launcher and slot.is_single_cgroup):
             return None
-        # Orphans are looked for at each start, so that they can be killed as soon as no task runs.
+        # Earlier tasks may have left processes behind. Notice them now, so that they are killed once no task runs.
         self._check_for_orphans()
         try:
             return launcher.launch(program, slot.directory_fd, slot.events_fd, cancelled_fd)
@@ -186,7 +186,8 @@ class ControlGroups:
             return None
 
     def _check_for_orphans(self) -> None:
-        """Record whether the agent's own cgroup has orphans: processes that an unknown task has left behind."""
+        """Set `_has_orphans` if an unknown task has left processes behind in the agent's own cgroup."""
+        # The agent's parent process adopts every orphan. If it has adopted none, the cgroup has none either.
         if self._adopted_orphans.had_no_orphans:
             return
         # Usually the cgroup has only the agent's own processes. Check that without the lock, so starts stay parallel.
@@ -231,9 +232,9 @@ class ControlGroups:
         return False
 
     def release_slot(self, slot: CgroupSlot, *, is_empty: bool = False) -> bool:
-        """Keep an empty cgroup for reuse. Returns whether it is certain that no process of its attempt is left.
+        """Release the cgroup of an ended attempt. Returns True if all processes of the attempt have certainly ended.
 
-        `is_empty` means that the caller already knows that the slot is empty.
+        Pass `is_empty` to skip the check for processes in the cgroup.
         """
         with self._lock:
             self._record_attempt_end()
@@ -247,13 +248,13 @@ class ControlGroups:
             else:
                 self._free_slots[slot.controllers].append(slot)
             # The cgroup is empty, but an orphaned process outside of it might still belong to this attempt.
-            return self._sees_all_orphans and not self._has_orphans
+            return self._can_detect_all_orphans and not self._has_orphans
 
     def mark_idle(self) -> bool:
         """Count the end of an attempt whose slot stays in use. Returns whether all processes have a known attempt."""
         with self._lock:
             self._record_attempt_end()
-            return self._sees_all_orphans and not self._has_orphans
+            return self._can_detect_all_orphans and not self._has_orphans
 
     def mark_busy(self) -> None:
         """Count another attempt in a slot that `mark_idle` has kept."""
@@ -330,8 +331,8 @@ class ControlGroup:
         self._slot = slot
         self._escape_tracker = escapes
         self._main_pid = 0
-        self._all_in_cgroup = True
-        self._ended_during_launch = False
+        self._all_processes_joined_cgroup = True
+        self._cgroup_emptied_during_launch = False
         self._limit_hits_at_start = slot.read_limit_hits()
         """For each resource limit, how often earlier attempts have hit it. Cgroups are reused, with their counters."""
         self._was_limit_exceeded_at_start: list[bool] = []
@@ -340,7 +341,7 @@ class ControlGroup:
     def start(self, spawn: Callable[[], P]) -> P:
         tag_thread(self._escape_tracker.tag)
         try:
-            process, self._all_in_cgroup = self._groups.start(self._slot, spawn)
+            process, self._all_processes_joined_cgroup = self._groups.start(self._slot, spawn)
         finally:
             tag_thread(NO_TAG)
         if isinstance(process, PausedProcess):
@@ -355,7 +356,8 @@ class ControlGroup:
 
     def launch(self, program: Program, cancelled_fd: int) -> LaunchedProgram | None:
         """Start a program directly inside this cgroup. Returns None if it was not started."""
-        # The program inherits this thread's tag, which identifies its descendants even if they leave the cgroup.
+        # Set a number (the tag) on this thread. Linux copies it to the program and to all its descendants,
+        # so the agent can recognize them even if they leave the cgroup.
         tag_thread(self._escape_tracker.tag)
         try:
             launched = self._groups.launch(self._slot, program, cancelled_fd)
@@ -363,7 +365,7 @@ class ControlGroup:
             tag_thread(NO_TAG)
         if launched:
             self._main_pid = launched.pid
-            self._ended_during_launch = launched.ended
+            self._cgroup_emptied_during_launch = launched.ended
         return launched
 
     def signal(self, signal_number: int, *, skip_main: bool = False) -> int:
@@ -375,7 +377,7 @@ class ControlGroup:
         return len(pids)
 
     def count_alive(self) -> int:
-        if not self._all_in_cgroup:
+        if not self._all_processes_joined_cgroup:
             # At least its POSIX process group must be empty.
             signal_pgid(self._main_pid, signal.SIGKILL)
         return max(1, len(self._slot.pids())) if self._slot.is_populated() else 0
@@ -409,7 +411,11 @@ class ControlGroup:
         return " and ".join(reached)
 
     def has_only_main_process(self) -> bool:
-        return self._all_in_cgroup and self._slot.has_only(self._main_pid) and not self._escape_tracker.find_survivors()
+        return (
+            self._all_processes_joined_cgroup
+            and self._slot.has_only(self._main_pid)
+            and not self._escape_tracker.find_survivors()
+        )
 
     def mark_idle(self) -> bool:
         return self._groups.mark_idle()
@@ -423,11 +429,11 @@ class ControlGroup:
     def release(self, exit_code: int | None = None) -> bool:
         """Free the cgroup after the attempt. Returns whether it is certain that none of its processes is left."""
         if exit_code == -signal.SIGKILL:
-            # Perhaps somebody else killed the whole cgroup.
+            # Somebody may have killed the whole cgroup. Don't reuse it, because Linux would kill the next program too.
             self._slot.killed = True
         none_escaped = self._escape_tracker.close()
-        none_left = self._groups.release_slot(self._slot, is_empty=self._ended_during_launch)
-        return none_left and self._all_in_cgroup and none_escaped
+        none_left = self._groups.release_slot(self._slot, is_empty=self._cgroup_emptied_during_launch)
+        return none_left and self._all_processes_joined_cgroup and none_escaped
 
 
 def _is_child(pid: int) -> bool:

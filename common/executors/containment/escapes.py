@@ -54,7 +54,7 @@ class FenceOrphans:
     def __init__(self, fence: int | None, adopted: int | None) -> None:
         self._fence = fence
         self._children_fd = adopted
-        self._only_the_agent = b"%d " % os.getpid()
+        self._children_without_orphans = b"%d " % os.getpid()
         """The kernel's list of the fence's children if there are no orphans."""
         self.last_snapshot = (b"", 0.0)
         """The list of the fence's children at the last check, and the monotonic time of that check."""
@@ -66,40 +66,45 @@ class FenceOrphans:
     def had_no_orphans(self) -> bool:
         """Whether the agent's parent process, which adopts orphans, had no child but the agent at the last check."""
         children, _checked_at = self.last_snapshot
-        return children == self._only_the_agent
+        return children == self._children_without_orphans
 
     def has_no_new_orphans(self, earlier: tuple[bytes, float]) -> bool:
         """Return whether it is certain that no process has been orphaned since the `earlier` snapshot.
 
-        The fence, the agent's parent process, adopts all orphans. So this compares the list of its children.
+        The agent's supervisor process (the fence) adopts all orphans, so they appear in the list of its children.
+        A snapshot is that list and the time when it was read.
         """
         if self._children_fd is None:
-            # The children can't be listed. Only without a fence is it certain that there are none.
+            # There is no list to read. A supervisor process, if there is one, may have adopted orphans unnoticed.
             return self._fence is None
         now = time.monotonic()
         children = os.pread(self._children_fd, _QUICK_READ_BYTES, 0)
         self.last_snapshot = (children, now)
-        if children == self._only_the_agent:
+        if children == self._children_without_orphans:
             return True
         earlier_children, earlier_time = earlier
-        is_whole_list = 0 < len(children) < _QUICK_READ_BYTES
+        read_was_complete = 0 < len(children) < _QUICK_READ_BYTES
         # After a longer time, a new process could have the pid of an old one.
         is_recent = now < earlier_time + _CHILDREN_CACHE_SECONDS
-        return children == earlier_children and is_whole_list and is_recent
+        return children == earlier_children and read_was_complete and is_recent
 
     def pids(self) -> set[int]:
-        """Return the pids of the processes that the fence, the agent's parent, has adopted. May include zombies."""
+        """Return the pids of the orphans that the agent's supervisor (the fence) has adopted. May include zombies."""
         if self._fence is None:
             return set()
         pids = [] if self._children_fd is None else read_child_pids(self._children_fd)
         if not pids:
-            # The kernel has no list, or the fence has died. Then the agent's new parent has adopted its orphans too.
+            # The kernel has no list of children, or the supervisor has died. Search all processes instead.
+            # The orphans always have the same parent as the agent.
             parent = os.getppid()
             pids = [pid for pid, process in all_processes().items() if process.parent == parent]
         return set(pids) - {os.getpid()}
 
     def acquire_tag(self) -> int:
-        """Reserve a number to tag an attempt's processes with. No other attempt and no orphan has it."""
+        """Reserve a tag: a number that all processes of one attempt inherit, and that identifies them.
+
+        No other attempt and no orphaned process has the same tag. Returns NO_TAG if all possible `TAGS` are in use.
+        """
         with self._lock:
             if not self._free_tags:
                 orphan_tags = {read_tag(pid) for pid in self.pids()}
@@ -135,12 +140,13 @@ class EscapeTracker:
     def __init__(self, orphans: FenceOrphans, group: Path, mark: Mapping[str, str]) -> None:
         """Prepare to find the processes of an attempt that leave its cgroup, `group`.
 
-        Such a process is recognized by what it has inherited: the environment variables `mark`, or a numeric tag, which
-        survives even if it clears its environment. `orphans` lists the processes whose parents have ended.
+        `orphans` lists the processes whose parents have ended. Those of this attempt are recognized by the environment
+        variables in `mark`.
         """
         self._orphans = orphans
         self._group = group
         self._marker_variables = mark
+        # A process can clear its environment. So it also inherits this number, which the kernel stores for it.
         self.tag = orphans.acquire_tag()
         self.begin_attempt()
 
@@ -173,9 +179,9 @@ class EscapeTracker:
         return len(killed)
 
     def find_survivors(self, cleanup_timeout: float = 0.0) -> list[int]:
-        """After the attempt's main process has ended, return the pids outside its cgroup that it may have left behind.
+        """Return the pids of processes that have left the attempt's cgroup and still run.
 
-        Processes that certainly belong to the attempt first get `cleanup_timeout` seconds to exit.
+        Call it after the main process has ended. It waits up to `cleanup_timeout` seconds for them to exit.
         """
         # Without its main process, every survivor is an orphan or descends from one.
         if self._orphans.has_no_new_orphans(self._snapshot_at_start):
@@ -184,11 +190,12 @@ class EscapeTracker:
         if found.escaped and cleanup_timeout:
             _wait_for_exit(found.escaped, cleanup_timeout)
             found = self._search_from_orphans()
+        # `escaped` processes belong to this attempt. `unknown` ones might, because their owner can't be identified.
         return found.escaped + found.unknown
 
     def close(self) -> bool:
-        """Release the attempt's tag. Returns whether it is certain that no process outside its cgroup is left."""
-        # The tools that ran a container may still be removing it.
+        """Stop tracking the attempt. Returns True if it has certainly left no process outside its cgroup."""
+        # Give such processes time to exit. For example, `docker run` may still be removing its container.
         if survivors := self.find_survivors(KILL_TIMEOUT):
             log.warning(
                 "processes outside of the task's control group keep running until the agent stops: pid %s",

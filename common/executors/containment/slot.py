@@ -24,7 +24,7 @@ class CgroupSlot:
         """
         self._open_fds: list[int] = []
         self.killed = False
-        """Whether it may have been killed. Then Linux 6.14 and later kill each process that is started inside it."""
+        """True if the cgroup may have been killed. It can't be reused: Linux 6.14+ would kill new processes in it."""
         self.directory = directory
         directory.mkdir()
         self._limits = [(limit, _cgroup_for(limit, directory)) for limit in limits]
@@ -40,8 +40,7 @@ class CgroupSlot:
             for group in v1_groups:
                 group.mkdir()
             v1_procs_fds = [self._open_file(group / "cgroup.procs", os.O_WRONLY) for group in v1_groups]
-            # A process joins the cgroups in this order, v2 last. Otherwise a child that it forks in between would be in
-            # the v2 cgroup, and so look fully moved, although the v1 limits don't apply to it.
+            # A process joins the v2 cgroup last. So every process in the v2 cgroup also has the v1 limits.
             self._all_procs_fds = [*v1_procs_fds, self._procs_fd]
             for limit, group in self._limits:
                 limit.apply(group)

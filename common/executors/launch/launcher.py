@@ -45,7 +45,7 @@ class Launcher:
         """Start a program directly inside a cgroup, and wait briefly until it ends, prints or is cancelled.
 
         `cgroup_fd` is the cgroup's directory, and `events_fd` its cgroup.events. Raises OSError or ValueError if the
-        program did not start. Then call `spawn`, which finds the exact reason.
+        program did not start. The caller should then try again with `spawn`, whose error gives the exact reason.
         """
         env = program.env
         if "=" in "".join(env):
@@ -57,7 +57,8 @@ class Launcher:
         wait_ms = int(1000 * min(program.timeout, _MAX_LAUNCHER_WAIT))
         cwd = os.fsencode(program.cwd)
         user_ids = program.user.ids if program.user else None
-        result = _RunResult()  # filled in by the call
+        # `_run` is a C function. It returns the pid or a negative errno, and writes its other outputs into `result`.
+        result = _RunResult()
         pid = self._run(
             path, argv_and_env, len(argv), len(env), cwd, cgroup_fd, events_fd, cancelled_fd, wait_ms, result, user_ids
         )

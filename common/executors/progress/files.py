@@ -59,12 +59,15 @@ class ProgressFiles:
         self._trackers: dict[tuple[str, int], ProgressTracker] = {}
 
     def open(self, task: Task, path: str, user: TaskUser | None) -> None:
-        """Begin to watch an attempt's progress file. Creates it if there is an earlier value. Raises OSError."""
+        """Begin to watch the file in which an attempt reports its progress. Raises OSError.
+
+        If the task has reported progress before, the file is created with that progress in it.
+        """
         key = task.task_id, task.attempt
-        # A custom executor may run several commands, so this attempt may have a value already.
+        # A custom executor may run several commands. A tracker has the progress of the previous one.
         last_progress = self._trackers.get(key) or task.progress
         if last_progress:
-            # With "x", no link is followed.
+            # Mode "x" never follows a symbolic link.
             with open(path, "xb") as file:  # noqa: PTH123
                 file.write(f"{last_progress.text}\n".encode(errors="replace"))
                 if user:
@@ -93,6 +96,7 @@ class ProgressFiles:
     def finish(self, task: Task) -> ProgressUpdate | None:
         """Forget an attempt that has ended. Returns its last progress update, or None if it reported no progress."""
         tracker = self._trackers.pop((task.task_id, task.attempt), None)
+        # Updates are numbered from 1, so the number 0 means that there was none.
         if tracker and tracker.update.number:
             return tracker.update
         return None

@@ -162,7 +162,7 @@ class LeaseKeeper(Service):
         latest_reply_at = sent_at + self._timing().request_timeout
         # Give up before a request that could still be waiting at the deadline, so that the tasks end in time.
         too_late = latest_reply_at > deadline
-        if too_late and not self._survives():
+        if too_late and not self._may_run_without_lease():
             self._give_up("it could not be renewed in time")
             return IDLE_INTERVAL
         try:
@@ -221,9 +221,10 @@ class LeaseKeeper(Service):
         holder = self._holder
         if self._leases.renew(holder.agent, holder.boot_id, holder.duration):
             return True
-        # While this boot is registered, no scheduler gives its tasks to another agent.
+        # The lease has expired. But the agent may also have a registration, such as a ZooKeeper session.
+        # While that lasts, no scheduler gives the agent's tasks away, so taking the lease again is safe.
         stays_registered = self._registered_until() > now + self._timing().request_timeout
-        may_retake = stays_registered or self._survives()
+        may_retake = stays_registered or self._may_run_without_lease()
         if not may_retake:
             return False
         taken = self._leases.take(holder.agent, holder.boot_id, holder.duration, holder.info)
@@ -231,7 +232,7 @@ class LeaseKeeper(Service):
             log.warning("the lease had expired, and was taken again")
         return taken
 
-    def _survives(self) -> bool:
+    def _may_run_without_lease(self) -> bool:
         """Return whether the agent may go on without its lease. That is possible only in stage 5."""
         return self.survivor is not None and self.survivor.survives()
 

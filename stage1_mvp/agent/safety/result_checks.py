@@ -26,10 +26,12 @@ def sanitize_result(returned: Result, task: Task, cancelled: Cancellation) -> Re
         # A custom executor may return any object. Only its status, reason, exit code and error are used.
         return _corrected_basic_result(returned, task, cancelled)
     if returned.decorator_options:
-        # Add a warning if the function's decorator has options, like a timeout, that the task was submitted without.
+        # The task ran a Python function whose decorator sets options, such as a timeout.
+        # Warn if the task was submitted without those options, because they then had no effect.
         returned = with_lost_options(returned, task.spec)
     if _is_plain_success(returned):
         return returned
+    # Correct the status, reason, exit code and error first. Then add the other fields that are valid.
     basic_result = _corrected_basic_result(returned, task, cancelled)
     return _copy_optional_fields(basic_result, returned, task)
 
@@ -70,6 +72,7 @@ def _copy_optional_fields(result: Result, returned: Result, task: Task) -> Resul
 
 def _is_plain_success(returned: Result) -> bool:
     """Return whether the executor returned a success that needs no correction, as most results are."""
+    # The agent collects the output separately, so a valid result has none.
     has_valid_basic_fields = (
         returned.status is Status.SUCCESS
         and type(returned.exit_code) is int
@@ -80,8 +83,9 @@ def _is_plain_success(returned: Result) -> bool:
     )
     if not has_valid_basic_fields:
         return False
-    # Only built-in executors record how the task's processes ended (`proof`). Their other fields need no check.
+    # Built-in executors are trusted. Only they set `proof`, a record of how the task's processes ended.
     is_from_builtin_executor = type(returned.proof) is TerminationProof
+    # A custom executor's result passes only if all its remaining fields have their defaults.
     return is_from_builtin_executor or returned == _SUCCESS_WITH_NO_OTHER_FIELDS
 
 

@@ -88,7 +88,10 @@ class Spool:
         return self._size > MAX_FILE_BYTES
 
     def mark_all_stored(self) -> None:
-        """Note that all results are stored. The file records that later, when it is appended to or truncated."""
+        """Note that the store (Redis) has all results in this file, so that they need not be sent again.
+
+        Usually this only sets a flag. The next append or truncation updates the file.
+        """
         self._all_stored = True
         if self.is_oversized:
             self.truncate_if_all_stored()
@@ -144,7 +147,7 @@ class Spool:
             paths = [path for path in self.directory.iterdir() if path != self._path]
         except FileNotFoundError:
             return []
-        # From stage 3 on, this run has further files, named `<boot id>.<letter>`.
+        # Skip the extra files of the current run, which are named `<boot id>.<letter>`.
         own_prefix = f"{self._path}."
         return sorted(path for path in paths if not str(path).startswith(own_prefix))
 

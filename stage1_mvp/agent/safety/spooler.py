@@ -43,18 +43,20 @@ class Spooler(Service):
 
     def _spool_results(self, ended: Sequence[tuple[RunningAttempt, Result]]) -> None:
         """Append the results of ended attempts to the spool file and to the outbox. The caller holds the lock."""
-        self._mark_spool_if_all_stored()
+        # Once the store (Redis) has all earlier results, the file no longer needs to keep them.
+        self._mark_spool_if_outbox_is_empty()
         if not ended:
             self._spool.truncate_if_all_stored()
             return
         failpoint("task-ended")
         results = {attempt: self._outbox.build_finished_attempt(attempt, result) for attempt, result in ended}
         self._spool.append(list(results.values()))
-        # (3) The results are on disk. If the agent dies here, its next boot reports them.
+        # The results are on disk. If the agent dies here, its next boot reports them.
         self._outbox.add_results(results)
 
-    def _mark_spool_if_all_stored(self) -> None:
-        """Mark the results in the spool file as stored if none is left in the outbox. The caller holds the lock."""
+    def _mark_spool_if_outbox_is_empty(self) -> None:
+        """Mark the spool file's results as stored in Redis if none waits in the outbox. The caller holds the lock."""
+        # The file can be truncated only when the outbox is empty. If the file is too large, that is worth a wait.
         timeout = EMPTY_OUTBOX_TIMEOUT if self._spool.is_oversized else 0
         # Only the thread that holds the lock adds results, so an empty outbox stays empty.
         if self._outbox.wait_until_empty(timeout):
@@ -76,7 +78,8 @@ class Spooler(Service):
 
     def step(self) -> float:
         """Write waiting results, or empty the spool file. Sleeps until it is woken if the agent has no tasks."""
-        # Check this before `write_results`, so that `write_results` empties the file before the service sleeps.
+        # Check for idleness first. An idle agent has no new results, so `write_results` below empties the file.
+        # In the other order, the last task could end in between, and the file would stay full during the sleep.
         may_sleep = self._running_attempts.may_sleep(self.wakeup)
         self.write_results()
         return SLEEP_UNTIL_WOKEN if may_sleep else TRUNCATE_INTERVAL

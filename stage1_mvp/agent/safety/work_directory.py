@@ -81,6 +81,7 @@ class WorkDirectory:
             # Find the processes in two ways: by the recorded cgroups, and by the boot id in their environment.
             kill_recorded_groups(directory)
             kill_marked({"DTS_BOOT": directory.name}, except_pid=os.getpid())
+            # A directory with a long path also has a short symbolic link in the temporary directory.
             ShortPathLink(directory.absolute()).remove()
             remove_directory(directory)
             os.close(lock_fd)
