@@ -41,9 +41,9 @@ def cores() -> int:
 
 
 @pytest.hookimpl(optionalhook=True, tryfirst=True)
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Quick tests compute, except for the replays, which get the extra worker. Long ones wait half of their time."""
-    return 1 + cores() * (1 if is_quick(config) else 2)
+def pytest_xdist_auto_num_workers() -> int:
+    """Tests wait half of their time, so each core gets two workers. One more runs the replays, or a test that waits."""
+    return 1 + 2 * cores()
 
 
 def is_timed(item: pytest.Item) -> bool:

@@ -32,6 +32,7 @@ from tests.stage5.history.bundles.conftest import (
 from tests.support.stored_bundles import packed
 
 
+@pytest.mark.long
 def test_each_revision_keeps_its_bundle_until_the_job_is_deleted(system: System) -> None:
     put_job(system, OLD.upload(system.service))
     put_job(system, NEW.upload(system.service))
@@ -44,6 +45,7 @@ def test_each_revision_keeps_its_bundle_until_the_job_is_deleted(system: System)
         put_job(system, OLD.id)
 
 
+@pytest.mark.long
 def test_a_schedule_and_a_waiting_task_keep_theirs(system: System) -> None:
     workflow = {"tasks": {"a": {"content": "true", "files": OLD.upload(system.service)}}}
     system.service.put_schedule("s", Schedule.parse(json.dumps({"cron": "0 3 * * *", "workflow": workflow})), "test")
@@ -59,6 +61,7 @@ def test_a_schedule_and_a_waiting_task_keep_theirs(system: System) -> None:
     assert [script(system, bundle) for bundle in (OLD.id, NEW.id, unused)] == [b"echo old", b"echo new", None]
 
 
+@pytest.mark.long
 def test_a_run_keeps_its_bundle_on_its_way_to_the_archive_and_there(make_system: MakeSystem, archive: Archive) -> None:
     system = bound(make_system(archive))
     put_job(system, "")
@@ -89,6 +92,7 @@ def test_an_apply_during_the_search_keeps_its_bundle(system: System, step: str) 
     assert script(system, OLD.id) == b"echo old"
 
 
+@pytest.mark.long
 def test_a_bundle_that_is_uploaded_again_survives_the_deletion_of_its_old_object(system: System) -> None:
     OLD.upload(system.service)
     clean(system, days=1)
@@ -98,6 +102,7 @@ def test_a_bundle_that_is_uploaded_again_survives_the_deletion_of_its_old_object
     assert (script(system, OLD.id), len(objects(system))) == (b"echo old", 1)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["HSET restore:hold since then", "SET archive:id another"])
 def test_nothing_is_deleted_on_hold_or_with_another_database(system: System, command: str) -> None:
     OLD.upload(system.service)
@@ -117,6 +122,7 @@ def test_an_archived_run_can_be_retried_after_redis_was_lost(system: System) -> 
     assert script(system, system.task("a").spec.files) == b"echo old"
 
 
+@pytest.mark.long
 def test_the_pieces_of_an_abandoned_upload_are_deleted(system: System, local_archive: Archive) -> None:
     Bundles.on(system.service).put_bundle_piece(OLD.id, OLD.sha256, 2 * PIECE, 0, bytes(PIECE))
     clean(system)

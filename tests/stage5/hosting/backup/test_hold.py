@@ -61,6 +61,7 @@ def test_nothing_starts_until_the_resume(held: TaskStore, target: RedisProcess) 
     assert [verb for verb, done in started().items() if not done] == []
 
 
+@pytest.mark.long
 def test_commands_say_why_nothing_starts(held: TaskStore, target: RedisProcess) -> None:
     there, service = ("--redis-url", target.url), StoreService(held, IdGenerator(SystemClock()))
     asked = [("submit", "true"), ("get", "waits", "--explain")]
@@ -71,6 +72,7 @@ def test_commands_say_why_nothing_starts(held: TaskStore, target: RedisProcess) 
     assert service.overview()["hold"] is None
 
 
+@pytest.mark.long
 def test_restore_and_resume_are_audited_once(held: TaskStore, target: RedisProcess) -> None:
     assert [dts_json("resume", "--redis-url", target.url)["resumed"] for _ in range(2)] == [True, False]
     entries, _ = held.audit_page(AuditQuery(verb="system"))
@@ -91,6 +93,7 @@ def test_a_system_without_a_scheduler_needs_none_after_a_restore(
     assert not store.led()
 
 
+@pytest.mark.long
 def test_a_feature_in_use_still_keeps_old_schedulers_out_after_the_resume(
     held: TaskStore, target: RedisProcess
 ) -> None:
@@ -99,6 +102,7 @@ def test_a_feature_in_use_still_keeps_old_schedulers_out_after_the_resume(
     assert held.redis.mget("leader:epoch", "leader:epoch:current") == ["9" * 19, "0"]
 
 
+@pytest.mark.long
 def test_restore_and_resume_name_the_old_agents_that_tasks_wait_for(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:

@@ -40,6 +40,7 @@ def backup(source: RedisProcess, file: Path) -> Path:
     return file
 
 
+@pytest.mark.long
 def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path, target: RedisProcess) -> None:
     printed = dts("restore", backup, "--redis-url", target.url)
     for part in ("3 tasks, 0 schedules", "1 with agents, 1 waiting", "runs\tRUNNING\tagent-1", "dts server resume"):
@@ -48,6 +49,7 @@ def test_it_prints_what_it_restored_and_which_tasks_were_unfinished(backup: Path
     assert [(one["taskId"], one["status"]) for one in found] == [("runs", "RUNNING"), ("waits", "PENDING")]
 
 
+@pytest.mark.long
 def test_open_work_and_pauses_are_restored(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     old = Nights(source.client())
     old.nightly("pay", params=DAY)
@@ -63,6 +65,7 @@ def test_open_work_and_pauses_are_restored(source: RedisProcess, target: RedisPr
     assert new.owed() == []
 
 
+@pytest.mark.long
 def test_a_running_task_keeps_its_checkpoint(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     driver = driver_on(source.client())
     task = driver.task(driver.running())
@@ -72,6 +75,7 @@ def test_a_running_task_keeps_its_checkpoint(source: RedisProcess, target: Redis
     assert [str(found.progress) for found in TaskStore(target.client()).summaries([task.task_id])] == ["3/9"]
 
 
+@pytest.mark.long
 def test_parked_tasks_keep_their_reason_and_order(source: RedisProcess, target: RedisProcess, file: Path) -> None:
     driver = driver_on(source.client())
     task_ids = [driver.submit(name, priority=priority) for name, priority in (("b", 9), ("a", 4))]
@@ -220,6 +224,7 @@ def test_results_that_waited_in_the_redis_bus_are_stored(
     assert target.client().llen("queue:status:dead") == 1
 
 
+@pytest.mark.long
 def test_a_restore_names_the_owners_and_loans_that_it_brings_back(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:

@@ -46,6 +46,7 @@ def test_the_servers_admin_prunes_only_in_projects_that_the_files_mention(teams:
     assert len(teams.admin.projects()) == 3
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("document", [job("{}"), job("billing-b", "after: {job: {}}")])
 def test_errors_are_the_same_whether_a_foreign_job_exists_or_not(teams: Server, document: str) -> None:
     lead = teams.member("admin", "billing")
@@ -70,6 +71,7 @@ def test_a_calendar_of_default_is_used_by_a_team_but_neither_changed_nor_pruned(
     assert ("schedules of other projects use it" in why, "billing" in why) == (True, False)
 
 
+@pytest.mark.long
 def test_the_task_manager_checks_each_step_with_the_role_in_its_project(teams: Server) -> None:
     service = StoreApply.on(member(teams.service, billing="admin", shop="operator", default="viewer"))
     protected = [step(name, approval=True) for name in ("billing-b", "shop-b")]

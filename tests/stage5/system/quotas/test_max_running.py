@@ -16,6 +16,7 @@ def assign(team: Team, task_ids: list[str]) -> list[Answer]:
     return [answer for answer, _ in team.store.assign(assignments, "leader", 1)]
 
 
+@pytest.mark.long
 def test_tasks_above_the_quota_wait_and_say_why_while_other_projects_go_on(team: Team) -> None:
     team.set_quotas(maxRunning=2)
     ids = [made.task_id for made in team.add(3)]
@@ -27,6 +28,7 @@ def test_tasks_above_the_quota_wait_and_say_why_while_other_projects_go_on(team:
     assert team.store.waiting(other.task_id) == team.store.waiting(ids[0]) == ""
 
 
+@pytest.mark.long
 def test_the_end_of_a_task_wakes_the_leader_for_the_next(team: Team) -> None:
     team.set_quotas(maxRunning=1)
     first, second = team.add(2)
@@ -37,6 +39,7 @@ def test_the_end_of_a_task_wakes_the_leader_for_the_next(team: Team) -> None:
     assert (team.offered(), team.redis.llen(team.keys.pending_wakeup)) == ([second.task_id], 1)
 
 
+@pytest.mark.long
 def test_a_changed_quota_applies_to_tasks_that_run_or_wait_already(team: Team) -> None:
     ids = [made.task_id for made in team.add(4)]
     assign(team, ids[:2])
@@ -49,6 +52,7 @@ def test_a_changed_quota_applies_to_tasks_that_run_or_wait_already(team: Team) -
     assert team.offered() == ids[3:]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("team", ["default"], indirect=True)
 def test_the_agent_of_stage_1_keeps_to_the_quota(team: Team) -> None:
     team.set_quotas(maxRunning=2)
@@ -57,6 +61,7 @@ def test_the_agent_of_stage_1_keeps_to_the_quota(team: Team) -> None:
     assert team.store.counts()[Status.RUNNING] == 2
 
 
+@pytest.mark.long
 def test_steps_that_wait_for_child_runs_take_no_place(team: Team) -> None:
     team.set_quotas(maxRunning=1)
     team.put_flow(f"{team.project}-inner", {"a": {"forEach": [1, 2]}})
@@ -69,6 +74,7 @@ def test_steps_that_wait_for_child_runs_take_no_place(team: Team) -> None:
     assert team.store.workflow_status(run) is Status.SUCCESS
 
 
+@pytest.mark.long
 def test_a_backlog_of_the_highest_priority_does_not_hide_the_task_of_another_project(team: Team) -> None:
     team.add(50, "shop", priority=9)
     (low,), (high,) = team.add(1, priority=0), team.add(1, priority=1)
@@ -76,6 +82,7 @@ def test_a_backlog_of_the_highest_priority_does_not_hide_the_task_of_another_pro
     assert [task_id for task_id in team.offered(4) if task_id in own] == own
 
 
+@pytest.mark.long
 def test_a_large_run_does_not_hide_the_other_tasks_of_its_project(team: Team) -> None:
     team.put_flow(f"{team.project}-large", {"a": {"shards": 120}})
     team.run(f"{team.project}-large")
@@ -84,6 +91,7 @@ def test_a_large_run_does_not_hide_the_other_tasks_of_its_project(team: Team) ->
     assert small.task_id in team.offered(2)
 
 
+@pytest.mark.long
 def test_each_of_many_projects_has_its_turn(team: Team) -> None:
     names = [f"p{number}" for number in range(150)]
     add_projects(team.store, *names)

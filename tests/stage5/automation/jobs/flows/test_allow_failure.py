@@ -34,6 +34,7 @@ def outcome(flows: Flows, run: str = "w") -> list[str]:
     return [found["status"], *(warning["message"].partition(" failed")[0] for warning in found["warnings"])]
 
 
+@pytest.mark.long
 def test_the_run_succeeds_with_a_warning_until_the_step_is_retried(flows: Flows) -> None:
     later = {"next": {"needs": ["lint"]}, "alarm": {"needs": ["lint"], "when": "failure"}}
     flows.submit({"lint": {**MAY, "retries": 1, "retryDelay": 0}, **later})
@@ -49,6 +50,7 @@ def test_the_run_succeeds_with_a_warning_until_the_step_is_retried(flows: Flows)
     assert outcome(flows) == ["SUCCESS"]
 
 
+@pytest.mark.long
 def test_a_real_failure_is_the_one_that_is_named_and_retried(flows: Flows) -> None:
     flows.submit({"lint": {**MAY, "onEach": True}, "next": {"needs": ["lint"]}})
     flows.finish("w.lint.0", ok=False)
@@ -62,6 +64,7 @@ def test_a_real_failure_is_the_one_that_is_named_and_retried(flows: Flows) -> No
     assert flows.ready() == ["w.next"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("group", "named"), [({"shards": 2}, "lint.0"), ({"forEach": [1, 2]}, "lint")])
 def test_a_default_replaces_each_failed_task_of_a_group(flows: Flows, group: dict[str, Any], named: str) -> None:
     flows.submit({"lint": {**LINT, **group, "atOnce": 1}, "sum": {"params": {"all": {"task": "lint", "default": 0}}}})
@@ -71,6 +74,7 @@ def test_a_default_replaces_each_failed_task_of_a_group(flows: Flows, group: dic
     assert outcome(flows) == ["SUCCESS", named]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("at", "filled"), [("", {"lint": 0, "many": [0, 7]}), ("/lint", 0), ("/many", [0, 7]), ("/many/0", 0)]
 )
@@ -88,6 +92,7 @@ def test_a_child_run_passes_on_its_warning_and_no_wrong_value(flows: Flows, at: 
     assert outcome(flows) == ["FAILED", "child: lint", "child: many.0"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", [{"job": "inner"}, {"forEach": [1, 2]}, {"job": "inner", "forEach": [1]}])
 @pytest.mark.parametrize("cancel", [False, True])
 def test_a_cancel_inside_the_step_is_not_allowed(flows: Flows, step: dict[str, Any], cancel: bool) -> None:
@@ -102,6 +107,7 @@ def test_a_cancel_inside_the_step_is_not_allowed(flows: Flows, step: dict[str, A
     assert flows.task("w.next").status == ("CANCELLED" if cancel else "SUCCESS")
 
 
+@pytest.mark.long
 def test_a_machine_with_a_child_run_may_fail(flows: Flows) -> None:
     flows.put_flow("inner", {"a": {}})
     flows.submit({"lint": {**MAY, "job": "inner", "onEach": True}})
@@ -109,6 +115,7 @@ def test_a_machine_with_a_child_run_may_fail(flows: Flows) -> None:
     assert outcome(flows) == ["SUCCESS", f"lint ({flows.store.agents()[0]})"]
 
 
+@pytest.mark.long
 def test_lists_and_followers_see_a_success_but_the_named_job_has_failed(office: Nesting) -> None:
     office.put("root", "jobs/lint", task={"content": "./lint"})
     office.put("root", "jobs/outer", workflow={"tasks": {"lint": {**MAY, "job": "lint"}}, "notify": OPS})
@@ -147,6 +154,7 @@ def test_a_rollback_that_could_never_run_is_refused() -> None:
         Workflow.of(workflow(tasks))
 
 
+@pytest.mark.long
 def test_the_console_shows_a_warning_and_no_failure(office: Nesting) -> None:
     office.flow("outer", {"lint": MAY})
     run, browser = office.start("outer"), office.browser("ann")
@@ -156,6 +164,7 @@ def test_the_console_shows_a_warning_and_no_failure(office: Nesting) -> None:
     assert [run in browser.get(f"/runs?status={status}").text for status in ("SUCCESS", "FAILED")] == [True, False]
 
 
+@pytest.mark.long
 def test_the_checker_finds_a_failure_that_was_wrongly_allowed(flows: Flows) -> None:
     flows.submit({"lint": {}})
     flows.finish("w.lint", ok=False)
@@ -184,11 +193,13 @@ def test_mistakes_are_refused(step: dict[str, Any], message: str) -> None:
         Workflow.of(workflow({"lint": LINT, "text": {"returns": "text"}, "step": step}))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", [MAY, {"onlyIf": {"task": "a", "notEquals": 0}}])
 def test_older_servers_do_not_get_the_new_fields(step: dict[str, Any]) -> None:
     assert RELEASES in features_used([], Workflow.of(workflow({"a": {"returns": "json"}, "b": step})).tasks.values())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("value", "other", "status"),
     [("b", "a", "SUCCESS"), (" a\n", "a", "CANCELLED"), (0, 0, "CANCELLED"), ("2", 2, "FAILED"), ([1], 2, "FAILED")],
@@ -202,6 +213,7 @@ def test_not_equals_is_as_careful_as_equals(flows: Flows, value: object, other: 
     assert not flows.violations()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("given", "runs"), [({}, 1), ({"site": "test"}, 1), ({"site": "live"}, 0)])
 def test_not_equals_compares_a_parameter(flows: Flows, given: dict[str, str], runs: int) -> None:
     flows.put_flow(

@@ -30,6 +30,7 @@ from tests.stage5.history.archive.moving.world import (
 from tests.stage5.projects import add_projects
 
 
+@pytest.mark.long
 def test_a_task_leaves_redis_step_by_step_and_comes_back(redis: Redis, keys: Keys, archive: Archive) -> None:
     world = World(redis, keys, archive)
     world.settle()
@@ -61,6 +62,7 @@ def test_a_task_leaves_redis_step_by_step_and_comes_back(redis: Redis, keys: Key
     assert world.counts() == {"SUCCESS": 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", ["short", "long" * 20])
 def test_a_hash_keeps_its_fields_and_shrinks_when_its_result_leaves(world: World, name: str) -> None:
     world.ended("a", LONG, name=name)
@@ -72,12 +74,14 @@ def test_a_hash_keeps_its_fields_and_shrinks_when_its_result_leaves(world: World
     assert world.redis.object("encoding", world.keys.task("a")) == ("listpack" if name == "short" else "hashtable")
 
 
+@pytest.mark.long
 def test_without_an_archive_nothing_is_queued(unbound: World) -> None:
     unbound.ended("a")
     assert "revision" not in unbound.hash("a")
     assert not unbound.redis.exists(*unbound.own.fixed)
 
 
+@pytest.mark.long
 def test_switching_on_archives_what_redis_has_in_batches(unbound: World, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mover_module, "BATCH", 3)
     ids = [unbound.driver.submit() for _ in range(10)]
@@ -89,6 +93,7 @@ def test_switching_on_archives_what_redis_has_in_batches(unbound: World, monkeyp
     assert unbound.counts() == unbound.archive.tables.totals() == {"CANCELLED": 10}
 
 
+@pytest.mark.long
 def test_a_task_that_an_older_program_ends_is_archived(world: World) -> None:
     world.ended("a", fails=True)
     world.settle()
@@ -100,6 +105,7 @@ def test_a_task_that_an_older_program_ends_is_archived(world: World) -> None:
     assert (world.row("a").status, world.counts()) == ("SUCCESS", {"SUCCESS": 1})
 
 
+@pytest.mark.long
 def test_purge_and_trimming_delete_nothing(world: World) -> None:
     world.ended("a")
     world.plain.audit([AuditEntry("task.submit", ["a"], "ann")] * 300)
@@ -110,6 +116,7 @@ def test_purge_and_trimming_delete_nothing(world: World) -> None:
     assert len(world.archive.tables.audit_page(AuditQuery(), 1000)[0]) == 300
 
 
+@pytest.mark.long
 def test_a_stub_answers_repeated_requests_and_then_the_id_is_free(world: World) -> None:
     def submit(**spec: Any) -> Answer:
         return world.store.submit([Submission.of(**{"content": "true"} | spec)], "ann", world.driver.ids)[0].answer
@@ -132,6 +139,7 @@ def test_a_stub_answers_repeated_requests_and_then_the_id_is_free(world: World) 
     assert world.counts() == world.archive.tables.totals() == {"SUCCESS": 2}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("timing", [KEEP_ALL, OUTPUT_LEAVES, HASH_LEAVES], ids=["log", "hash", "stub"])
 def test_late_output_is_archived_whatever_is_left(world: World, timing: Any) -> None:
     task = world.ended("a", LONG)
@@ -145,6 +153,7 @@ def test_late_output_is_archived_whatever_is_left(world: World, timing: Any) -> 
     assert (world.task_keys(), world.counts()) == (set(), {"SUCCESS": 1})
 
 
+@pytest.mark.long
 def test_what_an_unended_task_needs_stays(world: World) -> None:
     world.ended("a")
     world.driver.submit("b", needs=["a"], delay=1000)
@@ -152,6 +161,7 @@ def test_what_an_unended_task_needs_stays(world: World) -> None:
     assert {"task:a:log:1", "task:a:history"} <= world.task_keys()
 
 
+@pytest.mark.long
 def test_a_workflow_leaves_as_a_whole(world: World) -> None:
     tasks: dict[str, Any] = {"a": {}, "b": {"needs": ["a"]}, "c": {"needs": ["b"]}}
     world.workflow("w", **tasks)
@@ -172,6 +182,7 @@ def test_a_workflow_leaves_as_a_whole(world: World) -> None:
     assert world.task_keys() == set()
 
 
+@pytest.mark.long
 def test_a_spoilt_task_stays_and_blocks_no_other(world: World) -> None:
     for task_id in "abcde":
         world.ended(task_id)
@@ -186,6 +197,7 @@ def test_a_spoilt_task_stays_and_blocks_no_other(world: World) -> None:
     assert world.redis.zrange(world.keys.all_tasks, 0, -1) == ["a", "b", "c"]
 
 
+@pytest.mark.long
 def test_late_output_for_a_missing_object_stays_in_redis(world: World) -> None:
     task = world.ended("a", LONG)
     world.settle(OUTPUT_LEAVES)
@@ -197,6 +209,7 @@ def test_late_output_for_a_missing_object_stays_in_redis(world: World) -> None:
     assert (world.redis.zrange(world.own.failed, 0, -1), world.counts()) == (["a"], {"SUCCESS": 1})
 
 
+@pytest.mark.long
 def test_a_task_that_the_database_has_lost_is_archived_again_before_it_leaves(world: World) -> None:
     world.ended("a")
     world.settle()
@@ -206,6 +219,7 @@ def test_a_task_that_the_database_has_lost_is_archived_again_before_it_leaves(wo
     assert world.archived_logs("a") == {1: b"done\n"}
 
 
+@pytest.mark.long
 def test_the_archives_retention_spares_tasks_in_redis_and_keeps_the_counts(world: World) -> None:
     world.ended("old", LONG, fails=True)
     world.settle(HASH_LEAVES)
@@ -218,6 +232,7 @@ def test_the_archives_retention_spares_tasks_in_redis_and_keeps_the_counts(world
     assert not world.archive.tables.totals()
 
 
+@pytest.mark.long
 def test_an_interrupted_deletion_leads_to_a_new_count(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def die(point: str) -> None:
         if point == "archive-rows-deleted":
@@ -238,6 +253,7 @@ def test_an_interrupted_deletion_leads_to_a_new_count(world: World, monkeypatch:
     assert world.counts() == {"FAILED": 1}
 
 
+@pytest.mark.long
 def test_the_audit_log_of_a_project_goes_on_in_the_archive(world: World) -> None:
     add_projects(world.plain, "a", "b")
     world.plain.audit([AuditEntry("job.put", [f"{project}-{number}"]) for number in range(9) for project in "ab"])
