@@ -35,7 +35,10 @@ def check_histories(ctx: click.Context, redis_url: str | None, records: "RecordP
         with waiting("reading the histories …") as progress:
             visited = _check_all(ctx, redis_url, records, progress)
     except (Unavailable, BadMessage, BadSetting, OSError) as error:
-        print_error(f"can't check: {error}", "--redis-url sets the store; `dts docs invariants` describes the records.")
+        print_error(
+            f"can't check: {error}",
+            "--data or --redis-url sets the store; `dts docs invariants` describes the records.",
+        )
         return ExitCode.USAGE
     (show_json if as_json else show)(visited)
     return ExitCode.FAILED if visited.count else ExitCode.OK
