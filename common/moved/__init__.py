@@ -13,7 +13,7 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
-from common.moved.aliases import add_aliases
+from common.moved.aliases import PACKAGES, add_aliases
 from common.moved.members import MEMBERS
 
 # The small parent process of an agent loads this: `typing` would be a tenth of its memory.
@@ -30,16 +30,6 @@ if TYPE_CHECKING:
 
 __all__ = ["MOVED", "RENAMED", "keep_old_names", "moved_members", "names_of", "new_name"]
 
-_PACKAGES = (
-    "common.",
-    "dts_tools.",
-    "simulation.",
-    "stage1_mvp.",
-    "stage2_zk.",
-    "stage3_kafka.",
-    "stage4_api.",
-    "stage5_ops.",
-)
 _LOADED_BY_PYTEST = "dts_tools.testing.contracts."
 """Only pytest's loader lets a failed `assert` show its values. These modules can therefore have no old names."""
 
@@ -97,7 +87,7 @@ class _Finder:
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:  # noqa: ARG004
-        if not name.startswith(_PACKAGES) or name.startswith(_LOADED_BY_PYTEST):
+        if not name.startswith(PACKAGES) or name.startswith(_LOADED_BY_PYTEST):
             return None
         package = name.rpartition(".")[0]
         in_old_package = getattr(sys.modules.get(package), "__name__", package) != package

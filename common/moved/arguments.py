@@ -15,6 +15,12 @@ RENAMED_ARGUMENTS = {
         "LimitEnforcer.effective_limits": {"own": "task_limits", "usual": "defaults"}
     },
     "common.executors.containment.orphans": {"kill_marked": {"spare": "except_pid"}},
+    "common.executors.containment.process_group": {
+        "ProcessGroup.kill": {"within": "timeout"},
+        "ProcessGroup.launch": {"cancelled": "cancelled_fd"},
+        "ProcessGroup.release": {"code": "exit_code"},
+        "ProcessGroup.signal": {"number": "signal_number", "spare_main": "skip_main"},
+    },
     "common.executors.containment.process_trees": {
         "ProcessTree.kill": {"within": "timeout"},
         "ProcessTree.launch": {"cancelled": "cancelled_fd"},
@@ -108,6 +114,7 @@ RENAMED_ARGUMENTS = {
     },
     "common.rpc.client": {"RpcClient.__init__": {"within": "timeout"}, "RpcClient.call": {"again": "repeatable"}},
     "common.rpc.connections": {
+        "ProviderConnection.call": {"within": "timeout"},
         "RpcConnection.__init__": {"patience": "io_timeout"},
         "RpcConnection.call": {"within": "timeout"},
     },
@@ -215,6 +222,10 @@ RENAMED_ARGUMENTS = {
         "FenceLink.send_boot_id": {"boot": "boot_id"},
     },
     "stage1_mvp.agent.safety.lease": {
+        "LeaseStore.release": {"boot": "boot_id"},
+        "LeaseStore.renew": {"boot": "boot_id"},
+        "LeaseStore.set_unready": {"boot": "boot_id"},
+        "LeaseStore.take": {"boot": "boot_id"},
         "LeaseHolder.__init__": {"boot": "boot_id", "seconds": "duration"},
         "LeaseKeeper.__init__": {"also": "registered_until", "answer_within": "request_timeout", "lost": "on_lost"},
         "LeaseTiming.__init__": {
@@ -352,3 +363,13 @@ RENAMED_ARGUMENTS = {
     },
 }
 """The module -> the function or method -> the old keyword -> the new one."""
+
+TAKE_OWN_OBJECTS = {
+    "common.executors.context": {"ExecutorContext.__init__": "enclosures"},
+    "common.executors.process": {"run_process": "process_groups"},
+    "common.registries.campaign": {"Campaign.__init__": "candidacy"},
+    "common.registries.presence": {"RenewedRegistration.__init__": "entry"},
+    "common.registries.watching": {"PollingWatch.start": "view"},
+    "stage4_api.api.access": {"AccessControl.__init__": "stored"},
+}
+"""The module -> the function -> its parameter for an object of a protocol whose methods were renamed."""

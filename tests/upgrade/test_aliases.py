@@ -5,6 +5,7 @@ import re
 from dataclasses import replace
 from importlib import import_module
 from operator import attrgetter
+from pathlib import Path
 from typing import Any
 
 from redis import Redis
@@ -13,8 +14,10 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.executors.context import ExecutorContext
 from common.moved.arguments import RENAMED_ARGUMENTS
 from common.moved.members import RENAMED_MEMBERS
+from common.registries.zookeeper.client import Node
 from common.store.assign import Assignment
 from common.store.keys import Keys
 from common.store.leases import Leases
@@ -78,3 +81,47 @@ def test_a_subclass_overrides_a_method_by_either_name(redis: Redis) -> None:
 
     assert OldStore(redis).ready_tasks() == ["old"]
     assert NewStore(redis).ready() == ["new"]
+
+
+def test_a_mixin_overrides_a_method_by_its_old_name(redis: Redis) -> None:
+    class Mixin:
+        def ready(self, *args: Any) -> list[Any]:
+            return ["mixin", *super().ready(*args)]
+
+    class Store(Mixin, TaskStore):
+        pass
+
+    assert Store(redis).ready_tasks() == ["mixin"]
+
+
+def test_an_override_with_the_old_signature_gets_the_old_keywords(redis: Redis) -> None:
+    class Store(TaskStore):
+        def report(self, ends: Any, by: str, *, ungated: bool = False) -> Any:
+            return by, ungated, super().report(ends, by=by, ungated=ungated)
+
+        def with_agent(self, agent: str, *, but: Any = ()) -> Any:
+            return but, super().with_agent(agent, but=but)
+
+    assert Store(redis).report([], actor="ann", start_is_unrecorded=True) == ("ann", True, [])
+    assert Store(redis).in_flight_tasks("agent-1", exclude={"a"}) == ({"a"}, [])
+
+
+def test_a_named_tuple_replaces_a_field_by_its_old_name() -> None:
+    assert Node._make([0] * len(Node._fields))._replace(text=b"new").data == b"new"
+
+
+def test_an_object_with_the_old_methods_of_a_protocol_needs_no_base_class(tmp_path: Path) -> None:
+    class Enclosure:
+        def left(self) -> int:
+            return 3
+
+        def signal(self, number: int, *, spare_main: bool = False) -> tuple[int, bool]:
+            return number, spare_main
+
+    class Enclosures:
+        def enclose(self, _mark: Any) -> Enclosure:
+            return Enclosure()
+
+    group = ExecutorContext(tmp_path, enclosures=Enclosures()).enclosures.create_group({})
+    assert group.count_alive() == 3
+    assert group.signal(15, skip_main=True) == (15, True)
