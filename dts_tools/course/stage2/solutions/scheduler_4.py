@@ -31,9 +31,9 @@ def take_back() -> None:
 
 zookeeper.start()
 while True:
-    office = zookeeper.Lock("/scheduler/election")
+    election = zookeeper.Lock("/scheduler/election")
     try:
-        office.acquire()
+        election.acquire()
         zookeeper.ensure_path("/live-agents")
         while zookeeper.connected:
             take_back()
@@ -43,4 +43,4 @@ while True:
         print("not leading:", repr(error))
     finally:
         # Also after a short interruption: else it would wait behind its own old entry.
-        office.release()
+        election.release()

@@ -42,12 +42,12 @@ def take_back(term: int) -> None:
 
 zookeeper.start()
 while True:
-    office = zookeeper.Lock("/scheduler/election")
+    election = zookeeper.Lock("/scheduler/election")
     try:
-        office.acquire()
+        election.acquire()
         zookeeper.ensure_path("/live-agents")
         # The number at the end of its election node is higher than that of every leader before.
-        term = int(office.node[-10:])
+        term = int(election.node[-10:])
         while zookeeper.connected:
             take_back(term)
             assign(term)
@@ -56,4 +56,4 @@ while True:
         print("not leading:", repr(error))
     finally:
         # Also after a short interruption: else it would wait behind its own old entry.
-        office.release()
+        election.release()

@@ -101,12 +101,12 @@ def look_after(term: int, agent: str) -> None:
 
 zookeeper.start()
 while True:
-    office = zookeeper.Lock("/scheduler/election")
+    election = zookeeper.Lock("/scheduler/election")
     try:
-        office.acquire()
+        election.acquire()
         zookeeper.ensure_path("/live-agents")
         # The number at the end of its election node is higher than that of every leader before.
-        term = int(office.node[-10:])
+        term = int(election.node[-10:])
         while zookeeper.connected:
             for agent in redis.smembers("agents:known"):
                 look_after(term, agent)
@@ -117,4 +117,4 @@ while True:
         time.sleep(0.2)
     finally:
         # Also after a short interruption: else it would wait behind its own old entry.
-        office.release()
+        election.release()
