@@ -61,18 +61,18 @@ def machine() -> Machine:
 
 
 class _FakeWorkDirectory:
-    """Replaces the directories of tasks. `clear` kills commands that earlier boots left running, like the real one."""
+    """Replaces the directories of tasks. Like the real one, it kills commands that earlier boots left running."""
 
     def __init__(self, parent: Any, boot: str) -> None:
         self.path, self._boot = parent / boot, boot
 
-    def open(self, groups: object = ()) -> None: ...
+    def open(self, cgroups: object = ()) -> None: ...
     def check(self) -> str:
         return ""
 
     def remove(self) -> None: ...
-    def leave(self) -> None: ...
-    def clear(self) -> None:
+    def unlock(self) -> None: ...
+    def clean_up_dead_boots(self) -> None:
         machine().kill(but=self._boot)
 
 
@@ -107,7 +107,7 @@ class _Load:
     disk_path = ""
 
     def __init__(self, *_: object, **__: object) -> None: ...
-    def disk(self) -> None: ...
+    def disk_space(self) -> None: ...
     def measure(self, **_: bool) -> ResourceUsage:
         return ResourceUsage(0.0, 0.0, 0.0)
 
@@ -188,7 +188,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_values: lambda agent, _: agent.supported_task_fields.extend([RETURNS, PARAM_FILES]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
-        kill_marked: lambda mark, spare=0: machine().kill_marked(mark, spare),
+        kill_marked: lambda mark, except_pid: machine().kill_marked(mark, except_pid),
         custom_types: lambda _: set(),
         load_executors: lambda *_: {"SHELL": SimulatedExecutor(machine())},
     }

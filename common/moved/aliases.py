@@ -98,7 +98,7 @@ def _adapt_class(cls: type[Any], new_names: dict[str, str], keywords: dict[str, 
         if old in members and new not in members:
             setattr(cls, new, members[old])
     for name, new_keywords in keywords.items():
-        method = _foreign_members(cls, name).get(name)
+        method: Any = _foreign_members(cls, name).get(name)
         parameters = _parameters(method)
         if old_keywords := {new: old for old, new in new_keywords.items() if old in parameters}:
             setattr(cls, name, _rename_keywords(method, old_keywords))

@@ -92,6 +92,12 @@ class RedisCommands:
     def hincrby(self, key: str, name: str, amount: int = 1) -> Any:
         return self._do(("HINCRBY", key, str(name), amount))
 
+    def scard(self, key: str) -> Any:
+        return self._do(("SCARD", key))
+
+    def sunion(self, keys: Sequence[str]) -> Any:
+        return self._do(("SUNION", *keys))
+
     def smembers(self, key: str) -> Any:
         return self._do(("SMEMBERS", key))
 

@@ -457,6 +457,18 @@ return function()
     local set = find(key, 'set')
     return set and { unpack(set.order) } or {}
   end
+  function commands.SUNION(...)
+    local union, seen = {}, {}
+    for _, key in ipairs({ ... }) do
+      for _, member in ipairs(commands.SMEMBERS(key)) do
+        if not seen[member] then
+          seen[member] = true
+          union[#union + 1] = member
+        end
+      end
+    end
+    return union
+  end
 
   -- Lists: from `first`, the head, to `last`, the tail.
   local function pushed(key)

@@ -1,0 +1,16 @@
+"""The simulation replaces classes of the agent by fakes, which no type checker compares with them."""
+
+import inspect
+
+from simulation import fakes
+
+
+def test_each_method_of_a_fake_has_the_name_that_dts_calls() -> None:
+    """If this fails: you have renamed a method. Rename it in simulation/fakes.py too."""
+    replaced = fakes.replacements(lambda: None).items()
+    pairs = [(real, fake) for real, fake in replaced if inspect.isclass(fake) and fake.__module__ == fakes.__name__]
+    assert pairs
+    for real, fake in pairs:
+        for name, _ in inspect.getmembers(fake, inspect.isfunction):
+            # An old name still leads to the method, but that has another name.
+            assert getattr(real, name).__name__ == name
