@@ -12,7 +12,7 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.domain.errors import Unready
+from common.domain.errors import Unavailable, Unready
 from common.domain.ids import IdGenerator
 from common.domain.query import Query, has_field_filters
 from common.domain.result import Reason, Result, failure, success
@@ -83,7 +83,8 @@ AUDIT_EXAMPLES = {
 }
 
 IN_REDIS = (
-    "add it to FilterFields, _FIELDS, _traits_in_hash, matches_query and _matches in common/features/queries/search.py"
+    "add it to FilterFields, _FIELDS, _traits_in_hash, matches_query and _matches "
+    "in common/features/queries/search.py. If no task is selected, see whether NEW in this test has the example's value"
 )
 IN_LOGS = "see stage5_ops/history/log_search/, and text_search.py in stage5_ops/history/archive/sql/"
 IN_RPC = "see _query_codec in common/features/operations/codecs.py"
@@ -92,10 +93,11 @@ IN_REST = (
     "If it has another name there, add that to _PARAMETER_NAMES in dts_client/api.py"
 )
 IN_BULK = "pass it to Query in Filter.query, in stage4_api/api/requests.py"
-IN_SQL = (
-    "add it to `conditions` in stage5_ops/history/archive/sql/lists/filters.py. "
-    "A new column also goes into sql/schema.py, task_row in sql/rows.py, and ADDITIONS in sql/migrations/"
+NEW_COLUMN = (
+    "A new column goes into StoredTask in stage5_ops/base/store/tasks.py, and in stage5_ops/history/archive/sql/ "
+    "into schema.py, task_row in rows.py, and a migration that is listed in ADDITIONS"
 )
+IN_SQL = f"add it to `conditions` in stage5_ops/history/archive/sql/lists/filters.py. {NEW_COLUMN}"
 AUDIT_IN_REDIS = "add it to _matches in common/features/audit/store.py"
 AUDIT_IN_REST = "add it to AuditListing and AuditListing.query in stage4_api/api/audit.py"
 AUDIT_IN_SQL = "add it to _conditions in stage5_ops/history/archive/sql/audit.py"
@@ -141,6 +143,14 @@ class System(ConsoleBackend):
         assert task
         return task
 
+    def move_to_archive(self, *task_ids: str) -> None:
+        try:
+            self.moves.drop_stubs()
+        except Unavailable as error:
+            pytest.fail(f"{error}. {NEW_COLUMN}", pytrace=False)
+        if self.redis.exists(*map(self.keys.task, task_ids)):
+            pytest.fail(f"The tasks were not archived; the log says why. {NEW_COLUMN}", pytrace=False)
+
     def next_millisecond(self) -> None:
         began = self.store.now()
         until(lambda: self.store.now() > began + 0.002)
@@ -172,7 +182,7 @@ def check(layer: str, select: Callable[[], Iterable[str]], example: Example, adv
     selected: object
     try:
         selected = tuple(select())
-    except Rejected as error:
+    except (Rejected, Unavailable, AttributeError) as error:
         selected = error
     if selected != example.selected:
         pytest.fail(f"{layer} answers {selected!r} instead of {example.selected}: {advice}", pytrace=False)
@@ -221,8 +231,7 @@ def test_a_filter_leaves_out_a_task_in_every_layer(system: System, local_archive
     check("The search in logs", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_LOGS)
     check_bulk_cancel(system, query, name, example)
 
-    system.moves.drop_stubs()
-    assert not system.redis.exists(system.keys.task("old"), system.keys.task("new"))
+    system.move_to_archive("old", "new")
     check("SQL", lambda: (entry.task_id for entry in local_archive.tables.find(query, 9).entries), example, IN_SQL)
     check_store(system, query, example, "The archive", IN_SQL)
     check("The search in SQL", lambda: (match.task for match in system.client.grep("hello", query)), example, IN_LOGS)

@@ -34,7 +34,8 @@ def test_the_examples_of_a_task_and_an_error_are_what_the_server_sends(rig: Rig)
     (grant,) = agent.ask("start", attempts=[agent.assigned("a")])["grants"]
     advice = (
         'add the field to the task in the example "start answer" in docs/reference/agent-protocol.md or, '
-        "if agents don't need it, to FOR_THE_SERVER in stage5_ops/base/agent_api/conversion.py"
+        "if agents don't need it, to FOR_THE_SERVER in stage5_ops/base/agent_api/conversion.py, "
+        'and declare it with read_by="servers"'
     )
     assert grant["task"].keys() == json.loads(EXAMPLES["start answer"])["grants"][0]["task"].keys(), advice
     problem = json.loads(EXAMPLES["problem"])

@@ -51,25 +51,26 @@ def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
     row, found = table.c, [sa.or_(*projects.ranges(scope_of(query), table))]
     if query.since is not None or query.until is not None:
         found.append(score(query, table).between(*bounds(query)))
-    for column, values in ((row.status, query.statuses), (row.type, query.types), (row.agent, query.agents)):
-        if values:
-            found.append(column.in_([str(value) for value in values]))
+    choices = ((row.status, query.statuses), (row.type, query.types), (row.agent, query.agents))
+    found += [column.in_([str(value) for value in values]) for column, values in choices if values]
     if query.name:
         found.append(_named(query, table))
     if query.search:
         found.append(Position(row.folded, sa.literal(query.search.casefold(), SafeText)) > 0)
     if query.jobs:
         found.append(_of_jobs(row.job, query.jobs))
-    for name, value in query.tags.items():
-        tagged = sa.select(task_tags.c.task).where(task_tags.c.task == row.id, task_tags.c.tag == tag_text(name, value))
-        # With EXISTS, PostgreSQL may read all tasks with the tag in order to check a few.
-        found.append(tagged.scalar_subquery().is_not(None))
-    return found
+    return found + [_has_tag(table, tag_text(name, value)) for name, value in query.tags.items()]
 
 
 def begins_with(column: sa.ColumnElement[str], prefix: str) -> Condition:
     """Return a condition that can use an index of the column."""
     return column.between(prefix, prefix + LAST_CHARACTER * 4)
+
+
+def _has_tag(table: sa.FromClause, tag: str) -> Condition:
+    tagged = sa.select(task_tags.c.task).where(task_tags.c.task == table.c.id, task_tags.c.tag == tag)
+    # With EXISTS, PostgreSQL may read all tasks with the tag in order to check a few.
+    return tagged.scalar_subquery().is_not(None)
 
 
 def _named(query: Query, table: sa.FromClause) -> Condition:
