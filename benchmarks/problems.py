@@ -16,14 +16,14 @@ from pathlib import Path
 from typing import cast
 
 import click
-from common.domain.schedules.decision import Decision
-from common.domain.schedules.runs import PendingRun
-from common.domain.schedules.schedule import Schedule
-from common.domain.versions import fields_lacking
-from common.service.admission import scheduled_run
-from common.store.scheduling import ScheduleChange, ScheduleWrite
 
 from common.domain.messages import Heartbeat
+from common.features.schedules.admission import scheduled_run
+from common.features.schedules.decision import Decision
+from common.features.schedules.runs import PendingRun
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.store import ScheduleChange, ScheduleWrite
+from common.features.upgrades.agents import fields_lacking
 from common.process.settings import Settings
 from common.startup.resources import Resources
 from common.store.leases import Leases
