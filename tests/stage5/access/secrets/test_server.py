@@ -144,13 +144,13 @@ CALLER = f"""
 from common.domain.errors import Rejected
 from common.domain.tracing import Caller, called_by
 from common.rpc.connections import RpcConnection
-from common.rpc.privacy import SECRET, is_on_this_machine
+from common.rpc.privacy import SECRET_ARGUMENT, is_on_this_machine
 line = RpcConnection("{SERVER}:7000", "s", "test", 30)
 print(is_on_this_machine(line.address), line.call("exposed", {{}}, 30))
 with called_by(Caller(exposed=True)):
     print(line.call("exposed", {{}}, 30))
 try:
-    line.call("exposed", {{SECRET: {{"value": "x"}}}}, 30)
+    line.call("exposed", {{SECRET_ARGUMENT: {{"value": "x"}}}}, 30)
 except Rejected:
     print("refused")
 """

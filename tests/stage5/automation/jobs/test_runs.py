@@ -275,11 +275,12 @@ def test_after_the_retention_only_the_last_result_is_left(
 
 
 def test_changes_and_runs_are_audited_without_their_values(api: ApiClient, backend: ApiBackend) -> None:
+    past_day = "2026-03-17"  # Each entry has today's date.
     for _ in range(2):
         put(api, "job", REPORT)
-        task_id = api("POST", RUNS, {"params": DAY, "requestId": "r"}).json["taskId"]
+        task_id = api("POST", RUNS, {"params": {"day": past_day}, "requestId": "r"}).json["taskId"]
     api("DELETE", "/api/v1/jobs/job")
     entries, _ = backend.service.audit_page(AuditQuery(about="job"))
     assert [entry["verb"] for entry in entries] == ["job.delete", "job.run", "job.put"]
     assert task_id in str(entries[1])
-    assert DAY["day"] not in str(entries)
+    assert past_day not in str(entries)

@@ -113,8 +113,8 @@ def test_run_again_fills_in_the_form_and_html_stays_text(browser: Browser, backe
 
 def test_run_again_takes_nothing_from_another_job(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "other", REPORT)
-    form = browser.get(f"/jobs/report?task={start(backend, 'other', day='2027-01-03')}").text
-    assert ("2027-01-03" in form, "no longer stored" in form) == (False, True)
+    form = browser.get(f"/jobs/report?task={start(backend, 'other', day='2026-03-17')}").text
+    assert ("2026-03-17" in form, "no longer stored" in form) == (False, True)
 
 
 def test_a_job_with_a_workflow_leads_to_the_workflow(browser: Browser, backend: ConsoleBackend) -> None:
