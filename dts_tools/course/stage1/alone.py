@@ -74,4 +74,4 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-STEP = Step("alone", check, show, (SourceRef("stage1_mvp/agent/safety/fence.py", "end_descendants"),))
+STEP = Step("alone", check, show, (SourceRef("stage1_mvp/agent/safety/fence.py", "kill_descendants"),))

@@ -69,7 +69,7 @@ def test_each_answer_of_the_store_is_counted_by_its_verb(witnessed: TaskDriver, 
 def test_the_answers_of_each_observed_script_start_at_zero(own: CollectorRegistry) -> None:
     StoreMetrics(own)
     code = "".join(path.read_text() for folder in ("common", "stage5_ops") for path in (ROOT / folder).rglob("*.py"))
-    verbs = set(re.findall(r'\._(?:batch|observer)\(\s*"(\w+)"', code))
+    verbs = set(re.findall(r'\._(?:call_in_batches|observer)\(\s*"(\w+)"', code))
     assert {sample.labels["verb"] for family in own.collect() for sample in family.samples} == verbs
 
 

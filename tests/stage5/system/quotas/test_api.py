@@ -31,7 +31,7 @@ fleet = test_job_on_each.fleet
 
 @pytest.fixture
 def office(redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nesting]:
-    monkeypatch.setattr(app, "_most_waiting", lambda _: 4)
+    monkeypatch.setattr(app, "_max_waiting_requests", lambda _: 4)
     office = Nesting(redis, tmp_path)
     with closing(office.api):
         add_projects(office.store, "billing", "shop", maxWaiting=1)
