@@ -6,6 +6,7 @@ A task passes submit, ready, assign, dispatched, start and report, in a store wi
 It needs valgrind and redis-server.
 """
 
+# This file also runs with the code of the other commit, so it uses the old names of modules and methods.
 import os
 import re
 import subprocess
@@ -88,9 +89,9 @@ def _run_tasks(redis: Redis, case: str) -> None:
             jobs.run_job("report", {}, "ann", "", f"report-{ids.new()}")
         else:
             store.submit([Submission.of(content="true")] * CASES[case], "ann", ids)
-        attempts = [Attempt(task.task_id, 1, "agent", "boot") for task in store.ready_tasks()]
+        attempts = [Attempt(task.task_id, 1, "agent", "boot") for task in store.ready()]
         store.assign([Assignment(attempt.task_id, "agent", "boot") for attempt in attempts], "leader", 1)
-        store.mark_dispatched(attempts, "leader", 1)
+        store.dispatched(attempts, "leader", 1)
         store.start(attempts, "agent", "boot")
         ends = [FinishedAttempt(attempt, success("done", 4), LogChunk(attempt, 0, "done")) for attempt in attempts]
         store.report(ends, "manager")
