@@ -86,7 +86,6 @@ IN_REDIS = (
     "add it to FilterFields, _FIELDS, _traits_in_hash, matches_query and _matches "
     "in common/features/queries/search.py. If no task is selected, see whether NEW in this test has the example's value"
 )
-IN_LOGS = "see stage5_ops/history/log_search/, and text_search.py in stage5_ops/history/archive/sql/"
 IN_RPC = "see _query_codec in common/features/operations/codecs.py"
 IN_REST = (
     "add it to Listing and Listing.query in stage4_api/api/requests.py. "
@@ -98,6 +97,10 @@ NEW_COLUMN = (
     "into schema.py, task_row in rows.py, and a migration that is listed in ADDITIONS"
 )
 IN_SQL = f"add it to `conditions` in stage5_ops/history/archive/sql/lists/filters.py. {NEW_COLUMN}"
+IN_LOGS = (
+    f"it also asks the archive. {NEW_COLUMN}. "
+    "If the column exists, see stage5_ops/history/log_search/, and text_search.py in that sql folder"
+)
 AUDIT_IN_REDIS = "add it to _matches in common/features/audit/store.py"
 AUDIT_IN_REST = "add it to AuditListing and AuditListing.query in stage4_api/api/audit.py"
 AUDIT_IN_SQL = "add it to _conditions in stage5_ops/history/archive/sql/audit.py"
