@@ -70,7 +70,8 @@ class Worker:
     """
 
     def __init__(self, command: Command, process_group: ProcessGroup, settings: dict[str, Any]) -> None:
-        self.process_group, self._command = process_group, command
+        self.process_group = process_group
+        self._command = command
         self._longest = _LONGEST_ANSWER + settings["most"]
         self._unsent, self._received, self._reset = _message(settings), b"", False
         self._control, theirs = socket.socketpair()
@@ -81,7 +82,8 @@ class Worker:
             self._control.close()
             raise
         self._control.setblocking(False)
-        self._socket, self._exit_fd = self._control.fileno(), open_exit_fd(self._process.pid)
+        self._socket = self._control.fileno()
+        self._exit_fd = open_exit_fd(self._process.pid)
         self._poll = select.poll()
         # In this order: if `poll` finds an answer, it also finds all output that was written before it.
         for fd in (self._socket, self._reading, self._exit_fd):

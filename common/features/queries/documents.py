@@ -192,7 +192,10 @@ def agent_documents(store: "TaskReader", projects: frozenset[str] | None = None)
     """
     machines = store.ownerships()
     names = [name for name in store.agents() if machines[name].is_seen_by(projects)]
-    leases, cordoned, led, seen = store.leases(names), store.cordoned_agents(), store.led(), store.seen_agents()
+    leases = store.leases(names)
+    cordoned = store.cordoned_agents()
+    led = store.led()
+    seen = store.seen_agents()
     return [
         {
             "agent": name,
@@ -232,7 +235,11 @@ def is_long_ago(timestamp: str | None) -> bool:
 
 
 def _state(lease: Mapping[str, str], cordon_reason: str) -> str:
-    return (cordon_reason or ("unready" if "unready" in lease else "live")) if lease else "gone"
+    if not lease:
+        return "gone"
+    if cordon_reason:
+        return cordon_reason
+    return "unready" if "unready" in lease else "live"
 
 
 def _result(document: Mapping[str, Any], status: Status) -> Result | None:

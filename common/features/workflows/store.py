@@ -250,7 +250,8 @@ class WorkflowOperations(TaskWriter):
         return known, [agent for agent in joined if machines[agent.agent_id].owner == project]
 
     def _known_agents(self, names: Sequence[str]) -> list[Agent]:
-        leases, cordoned = self.leases(names), self.cordoned_agents()
+        leases = self.leases(names)
+        cordoned = self.cordoned_agents()
         returning = returning_agents(
             self._redis, self.keys, [name for name in names if not (leases[name] or name in cordoned)]
         )

@@ -106,7 +106,8 @@ class TaskRecordsReader:
     def agents(self) -> AvailableAgents:
         """Who could run tasks now."""
         reader = TaskReader(self._redis, self._keys)
-        leases, cordoned = reader.leases(reader.agents()), reader.cordoned_agents()
+        leases = reader.leases(reader.agents())
+        cordoned = reader.cordoned_agents()
         boots = {agent: lease.get("boot", "") for agent, lease in leases.items()}
         slots = {agent: _whole(lease.get("slots", "")) for agent, lease in leases.items() if lease}
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
