@@ -42,6 +42,13 @@ def test_proxy(): pass
 @pytest.mark.needs("nginx", "bwrap")
 def test_both(): pass
 """
+BEFORE_THE_HOUR = """
+began = time.monotonic()
+time.time = lambda: 3599 + time.monotonic() - began
+
+def test_hourly():
+    assert time.time() >= 3600
+"""
 CI = (ROOT / ".ci/test", "test")
 
 
@@ -93,6 +100,11 @@ def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
 def test_tests_with_needs_and_exhaustive_ones_are_long(tmp_path: Path) -> None:
     tests = WITH_NEEDS + "@pytest.mark.exhaustive\ndef test_more(): pass"
     assert "1 passed, 3 deselected" in run(tmp_path, tests, "make", options="-m 'not long'").stdout
+
+
+def test_no_test_begins_just_before_an_hourly_schedule_fires(tmp_path: Path) -> None:
+    done = run(tmp_path, BEFORE_THE_HOUR, "make", options="-ptests.support.half_hours -k hourly")
+    assert "1 passed" in done.stdout, done.stdout
 
 
 def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None:
