@@ -80,7 +80,8 @@ def test_a_secret_in_the_wrong_hands_is_found(system: System, rules: dict[str, A
     assert Leases(store.redis, store.keys).take("db1", "b", 600, {"slots": 1, "labels": '{"role": "db"}'})
     store.assign([Assignment(RUN, "db1", "b")], "leader", 1)
     store.start([Attempt(RUN, 1)], "db1", "b")
-    # With the time of the test's clock.
+    # The entry gets the time of the test's clock. Those of the real clock may be later, and a stream can't go back.
+    store.redis.delete(store.keys.audit)
     entry: dict[Any, Any] = {"verb": "secret.use", "ids": " ".join([RUN, *ids]), "by": f"manager-1/{agent}"}
     store.redis.xadd(store.keys.audit, entry, f"{int(system.leader.now * 1000)}-*")
     found = violations(system, "I23")
