@@ -5,14 +5,14 @@ import re
 import subprocess
 import sys
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
 
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.ports import LOOPBACK, free_ports
-from dts_tools.lab.until import until
+from dts_tools.lab.until import WaitTimeout, until
 from tests.support.doc_pages import ROOT
 from tests.support.doc_shell import DocumentedCommand, Shell, commands_on
 from tests.support.forks import DTS
@@ -77,7 +77,8 @@ def _check(shell: Shell, typed: DocumentedCommand) -> None:
             seen = shell.run(typed.command)
             return typed.fits(seen)
 
-        until(looks_right, within=60, every=0.5, what=f"{typed.command!r} to print {typed.printed!r}")
+        with suppress(WaitTimeout):
+            until(looks_right, within=60, every=0.5)
     assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- it printed\n{seen}"
 
 
