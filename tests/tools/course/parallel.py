@@ -60,15 +60,20 @@ class Check:
         one = lesson(self.number)
         return one.servers_for(solutions_of(one.stage, self.solution))
 
+    def programs(self) -> dict[str, str]:
+        """Return the source of each role, with `old` replaced."""
+        solutions = solutions_of(lesson(self.number).stage, self.solution)
+        programs = {role: path.read_text() for role, path in solutions.items()}
+        if not self.old:
+            return programs
+        assert any(self.old in program for program in programs.values()), f"step {self.number} has no {self.old!r}"
+        return {role: program.replace(self.old, self.new) for role, program in programs.items()}
+
     def run(self, servers: Servers, folder: Path) -> StepResult:
         """Return the verdict."""
         one = lesson(self.number)
-        programs = {role: path.read_text() for role, path in solutions_of(one.stage, self.solution).items()}
-        if self.old:
-            assert any(self.old in program for program in programs.values()), "nothing to replace"
-            programs = {role: program.replace(self.old, self.new) for role, program in programs.items()}
         # They load their libraries with less work, like the processes of dts.
-        programs = {role: f"import dts_start.first; {program}" for role, program in programs.items()}
+        programs = {role: f"import dts_start.first; {program}" for role, program in self.programs().items()}
         return check(one, servers, write_programs(programs, folder), folder, seed=self.seed, brief=self.brief)
 
 

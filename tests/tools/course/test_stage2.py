@@ -40,7 +40,7 @@ WORK_FOR_EVER = """import threading
                     pass
         threading.Thread(target=work).start()
         while zookeeper.connected:"""
-TERM = "int(office.node[-10:])"
+TERM = "int(election.node[-10:])"
 SAME_ATTEMPT = "redis.call('HGET', KEYS[1], 'attempt') ~= ARGV[1]"
 NOT_ENDED = "redis.call('HGET', KEYS[1], 'status') ~= 'RUNNING'"
 ELECTED_ONCE = """while True:
@@ -65,7 +65,7 @@ MISTAKES = [
     ("leaves the tasks of the dead", "2.3", 2, "", "", "left"),
     ("takes from living agents", "2.3", 3, DEAD_ONES, "if redis.lmove(", "living"),
     ("does not elect", "2.4", 3, "", "", "one"),
-    ("waits behind itself", "2.4", 4, "office.release()", "pass", "blink"),
+    ("waits behind itself", "2.4", 4, "election.release()", "pass", "blink"),
     ("has no terms", "2.5", 4, "", "", "given"),
     ("takes back without its term", "2.5", 5, TAKE, TAKE_ALWAYS, "refused"),
     ("overwrites the result", "2.6", 5, "", "", "kept"),

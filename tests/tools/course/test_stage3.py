@@ -44,15 +44,15 @@ LENIENT = """errors="replace",
         )
     except (OSError, ValueError)"""
 STRICT = "text=True, env=environment)\n    except OSError"
-ACQUIRE = "office.acquire()"
-STAND = 'office.node = zookeeper.create("/scheduler/election/n", ephemeral=True, sequence=True, makepath=True)'
+ACQUIRE = "election.acquire()"
+STAND = 'election.node = zookeeper.create("/scheduler/election/n", ephemeral=True, sequence=True, makepath=True)'
 SKIP_ENDED = "if status == 'SUCCESS' or status == 'FAILED' then return 0 end"
 MISTAKES = [
     ("dies of output that is not UTF-8", "3.1", 1, LENIENT, STRICT, "binary"),
     ("sends all of a huge output", "3.2", 2, "[-30_000:]", "", "huge"),
     ("reads, compares, then writes", "3.3", 3, STORE, READ_THEN_WRITE, "atomic"),
     ("runs each task once, not each attempt", "3.5", 5, '(task["taskId"], task["attempt"])', 'task["taskId"]', "retry"),
-    ("has no election", "3.6", 6, ACQUIRE, 'office.node = "1"', "election"),
+    ("has no election", "3.6", 6, ACQUIRE, 'election.node = "1"', "election"),
     ("dies of half a task", "3.6", 6, ":= read(message)", ":= json.loads(message)", "torn"),
     ("assigns a task that has ended", "3.6", 6, SKIP_ENDED, "", "copy"),
     ("keeps failed tasks in the list", "3.6", 6, 'in {"SUCCESS", "FAILED"}', '== "SUCCESS"', "removed"),
