@@ -80,9 +80,8 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
             if not list_matches(connection, options["grep"], _query(options), options):
                 ctx.exit(ExitCode.INCOMPLETE)
             return
-        tasks, cursor, error = _list_page(
-            connection, _query(options), options["statuses"], options["limit"], options["cursor"]
-        )
+        query = _query(options)
+        tasks, cursor, error = _list_page(connection, query, options["statuses"], options["limit"], options["cursor"])
         now = connection.clock.time()
         if options["as_json"]:
             print_json({"tasks": [json_of(task) for task in tasks], "nextCursor": cursor or None})
@@ -91,11 +90,20 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
             optional = [*repeated, "project", "created", "agent", "took", "attempt", "type"]
             print_table(*task_table(tasks, now), elastic=["name"], optional=optional)
         else:
-            print_note("No task matches." if options["statuses"] else "No tasks. `dts submit 'echo hello'` makes one.")
+            print_note(_why_empty(query, options["statuses"]))
         if cursor and not options["as_json"]:
             print_note(f"There are more: --cursor {cursor}")
         if error:
             raise error
+
+
+def _why_empty(query: "Query", statuses: Sequence[ShownStatus]) -> str:
+    from dts_client.query import given_fields
+
+    filters = given_fields(query).keys() - {"oldest_first"}
+    if statuses or filters:
+        return "No task matches."
+    return "No tasks. `dts submit 'echo hello'` makes one."
 
 
 def _query(options: Mapping[str, Any]) -> "Query":

@@ -122,6 +122,8 @@ def list_notifications(ctx: click.Context, limit: int, failed: bool, as_json: bo
         print_json({"notifications": found})
     elif found or not on_terminal():
         print_table(ROW, (_row(one, now) for one in found), optional=["created", "to", "tries"])
+    elif failed:
+        print_note("No notification has failed.")
     else:
         print_note("No notifications. `dts notify --help` shows how to get some.")
 

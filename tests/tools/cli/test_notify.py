@@ -72,3 +72,9 @@ def test_options_name_several_receivers_their_events_and_a_header(dts: Dts) -> N
             {"url": "https://example.com/hook", "on": ["succeeded"], "headers": {"X-Key": "***"}},
         ]
     assert dts("submit", "true", "--notify-on", "succeeded").exit_code == ExitCode.USAGE
+
+
+def test_an_empty_list_says_whether_its_filter_is_the_reason(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.notifications.commands.on_terminal", lambda: True)
+    assert dts("notify", "list").stderr.startswith("No notifications.")
+    assert dts("notify", "list", "--failed").stderr == "No notification has failed.\n"

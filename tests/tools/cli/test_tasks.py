@@ -124,6 +124,14 @@ def test_an_empty_list_prints_nothing_in_a_pipe_and_a_document_with_json(dts: Dt
     assert json.loads(dts("list", "--json").stdout) == {"tasks": [], "nextCursor": None}
 
 
+def test_an_empty_list_says_whether_a_filter_is_the_reason(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dts_tools.cli.commands.tasks.on_terminal", lambda: True)
+    assert dts("list", "--oldest-first").stderr.startswith("No tasks.")
+    submit(dts, "t1")
+    for option in ("--name=other", "--tag=team=web", "--agent=agent-9", "--status=failed", "--status=late"):
+        assert dts("list", option).stderr == "No task matches.\n", option
+
+
 def test_list_pages_through_all_tasks(dts: Dts) -> None:
     ids = [f"t{number}" for number in range(7)]
     submit(dts, *ids)
