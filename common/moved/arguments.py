@@ -1,9 +1,14 @@
 """Keyword arguments that have another name."""
 
 RENAMED_ARGUMENTS = {
+    "common.executors.commands": {
+        "CommandRunner.build_command": {"progress": "progress_file"},
+        "attempt_environment": {"progress": "progress_file"},
+    },
     "common.executors.containment.auto": {"AutoProcessGroups.__init__": {"boot": "boot_id"}},
     "common.executors.containment.control_groups": {
         "ControlGroup.kill": {"within": "timeout"},
+        "ControlGroup.kill_escaped": {"patience": "cleanup_timeout"},
         "ControlGroup.launch": {"cancelled": "cancelled_fd"},
         "ControlGroup.release": {"code": "exit_code"},
         "ControlGroup.signal": {"number": "signal_number", "spare_main": "skip_main"},
@@ -17,12 +22,14 @@ RENAMED_ARGUMENTS = {
     "common.executors.containment.orphans": {"kill_marked": {"spare": "except_pid"}},
     "common.executors.containment.process_group": {
         "ProcessGroup.kill": {"within": "timeout"},
+        "ProcessGroup.kill_escaped": {"patience": "cleanup_timeout"},
         "ProcessGroup.launch": {"cancelled": "cancelled_fd"},
         "ProcessGroup.release": {"code": "exit_code"},
         "ProcessGroup.signal": {"number": "signal_number", "spare_main": "skip_main"},
     },
     "common.executors.containment.process_trees": {
         "ProcessTree.kill": {"within": "timeout"},
+        "ProcessTree.kill_escaped": {"patience": "cleanup_timeout"},
         "ProcessTree.launch": {"cancelled": "cancelled_fd"},
         "ProcessTree.release": {"code": "exit_code"},
         "ProcessTree.signal": {"number": "signal_number", "spare_main": "skip_main"},
@@ -107,6 +114,7 @@ RENAMED_ARGUMENTS = {
         "ZooKeeperClient.create": {"text": "data"},
         "ZooKeeperClient.replace": {"text": "data"},
         "ZooKeeperClient.session": {"within": "timeout"},
+        "ZooKeeperClient.write": {"text": "data"},
     },
     "common.registries.zookeeper.election": {
         "Election.__init__": {"hint": "on_change", "link": "client", "office": "election"},
@@ -135,7 +143,7 @@ RENAMED_ARGUMENTS = {
         "AssignOperations.quarantine": {"by": "actor"},
         "AssignOperations.resume": {"by": "actor"},
         "Assignment.__init__": {"boot": "boot_id", "limit": "max_in_flight"},
-        "Deferral.__init__": {"aside": "delay"},
+        "Deferral.__init__": {"aside": "delay", "digest": "requirements_digest"},
     },
     "common.store.base": {
         "BaseReader.in_flight_tasks": {"but": "exclude"},
@@ -145,7 +153,7 @@ RENAMED_ARGUMENTS = {
         "ClaimOperations.claim": {"boot": "boot_id"},
         "ClaimOperations.report_and_claim": {"boot": "boot_id", "ends": "results"},
     },
-    "common.store.keys": {"Keys.election": {"office": "name"}},
+    "common.store.keys": {"Keys.election": {"office": "name"}, "Keys.parked": {"line": "wait_queue"}},
     "common.store.leases": {
         "Leases.release": {"boot": "boot_id"},
         "Leases.renew": {"boot": "boot_id"},
@@ -181,7 +189,9 @@ RENAMED_ARGUMENTS = {
         "SubmitOperations.submit": {"by": "actor"},
     },
     "common.store.wakeup": {"WakeupSignal.__init__": {"bell": "key"}},
-    "common.transports.kafka.client": {"Topic.__init__": {"keep": "retention", "otherwise": "fallback_name"}},
+    "common.transports.kafka.client": {
+        "Topic.__init__": {"keep": "retention", "keep_bytes": "retention_bytes", "otherwise": "fallback_name"}
+    },
     "common.transports.kafka.topic_settings": {"correct_settings": {"largest": "max_message_bytes"}},
     "common.transports.redis.direct": {
         "DirectExecutor.__init__": {"keeps": "keeps_connections"},
@@ -217,7 +227,12 @@ RENAMED_ARGUMENTS = {
         "kill_descendants": {"known": "known_children"},
     },
     "stage1_mvp.agent.safety.fence_link": {
-        "FenceLink.__init__": {"children": "children_fd", "ended": "last_kill", "line": "fence_socket"},
+        "FenceLink.__init__": {
+            "children": "children_fd",
+            "ended": "last_kill",
+            "line": "fence_socket",
+            "subreaper": "is_subreaper",
+        },
         "FenceLink.on_disconnect": {"act": "callback"},
         "FenceLink.send_boot_id": {"boot": "boot_id"},
     },
@@ -280,6 +295,7 @@ RENAMED_ARGUMENTS = {
         "Leader.create_services": {
             "busy": "machine_load",
             "live": "live_agents",
+            "may_blame": "without_bus_delay",
             "settled": "without_pending_results",
             "spare": "may_have_started",
         },
@@ -293,6 +309,7 @@ RENAMED_ARGUMENTS = {
     },
     "stage2_zk.scheduler.prefetch": {"PrefetchLimits.update_limit": {"held": "in_flight"}},
     "stage2_zk.scheduler.scans.lost_agents": {"LostAgentScan.__init__": {"settled": "without_pending_results"}},
+    "stage2_zk.scheduler.scans.overdue": {"OverdueTaskScan.__init__": {"may_blame": "without_bus_delay"}},
     "stage2_zk.scheduler.scans.pinned": {"PinnedTaskScan.__init__": {"patience": "grace_period"}},
     "stage2_zk.scheduler.scans.rebalance": {
         "RebalanceScan.__init__": {"narrow": "add_required_labels", "taking_back": "pause_prefetch"}
@@ -300,6 +317,7 @@ RENAMED_ARGUMENTS = {
     "stage2_zk.scheduler.scans.schedules": {"ScheduleScan.__init__": {"bell": "wait_for_wakeup"}},
     "stage2_zk.scheduler.scans.stuck": {
         "StuckTaskScan.__init__": {
+            "may_blame": "without_bus_delay",
             "spare": "may_have_started",
             "take_back": "requeue_after",
             "tell_again": "resend_after",
@@ -313,6 +331,7 @@ RENAMED_ARGUMENTS = {
     "stage3_kafka.agent.heartbeat": {
         "AgentState.__init__": {"runs": "running_attempts"},
         "HeartbeatSender.__init__": {"every": "interval"},
+        "LoadMeter.__init__": {"boot": "boot_id"},
     },
     "stage3_kafka.agent.store_check": {"StoreCheck.start": {"boot": "boot_id"}},
     "stage3_kafka.scheduler.heartbeats": {
@@ -324,8 +343,12 @@ RENAMED_ARGUMENTS = {
         "QueueWarmer.__init__": {"orders": "sender"},
     },
     "stage3_kafka.scheduler.scans.commands": {"CommandSender.__init__": {"pulse": "heartbeats"}},
-    "stage3_kafka.scheduler.scans.reconciliation": {"ReconciliationScan.__init__": {"pulse": "heartbeats"}},
-    "stage3_kafka.scheduler.scans.silent_agents": {"SilentAgentScan.__init__": {"pulse": "heartbeats"}},
+    "stage3_kafka.scheduler.scans.reconciliation": {
+        "ReconciliationScan.__init__": {"may_blame": "without_bus_delay", "pulse": "heartbeats"}
+    },
+    "stage3_kafka.scheduler.scans.silent_agents": {
+        "SilentAgentScan.__init__": {"may_blame": "without_bus_delay", "pulse": "heartbeats"}
+    },
     "stage3_kafka.scheduler.scans.work_stealing": {
         "WorkStealing.__init__": {"pulse": "heartbeats", "taking_back": "on_steal"}
     },
@@ -335,6 +358,7 @@ RENAMED_ARGUMENTS = {
         "create_access_control": {"refused": "on_refusal"},
     },
     "stage4_api.api.requests": {
+        "chosen_project": {"given": "parameters"},
         "json_body": {"largest": "max_bytes"},
         "parse_query": {"given": "parameters"},
         "read_body": {"largest": "max_bytes"},
@@ -344,6 +368,8 @@ RENAMED_ARGUMENTS = {
         "Context.__init__": {
             "described": "openapi_document",
             "follower": "watcher",
+            "longest_rest": "max_poll_interval",
+            "shared_placing": "shared_placement_check",
             "streams": "waiting_slots",
             "working": "worker_slots",
         },

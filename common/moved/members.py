@@ -146,7 +146,7 @@ RENAMED_MEMBERS = {
     "common.store.assign": {
         "AssignOperations": {"dispatched": "mark_dispatched", "ready": "ready_tasks"},
         "Assignment": {"boot": "boot_id", "limit": "max_in_flight"},
-        "Deferral": {"aside": "delay"},
+        "Deferral": {"aside": "delay", "digest": "requirements_digest"},
     },
     "common.store.base": {
         "BaseReader": {
@@ -192,7 +192,7 @@ RENAMED_MEMBERS = {
             "make": "ensure_topics",
             "warm": "load_metadata",
         },
-        "Topic": {"keep": "retention", "otherwise": "fallback_name"},
+        "Topic": {"keep": "retention", "keep_bytes": "retention_bytes", "otherwise": "fallback_name"},
     },
     "common.transports.kafka.internals": {"Consumer": {"in_touch": "is_connected"}},
     "common.transports.redis.failover": {"ReconnectOnFailover": {"leaves": "on_primary_lost"}},
@@ -304,9 +304,17 @@ RENAMED_MEMBERS = {
     "stage2_zk.scheduler.placement": {
         "Placement": {
             "choose": "choose_agents",
+            "has_room": "has_capacity",
+            "has_room_in": "has_capacity_for_project",
             "look": "refresh",
+            "look_at_agents": "refresh_agents",
             "mixed": "needs_task_details",
+            "note_answers": "record_refusals",
+            "obstacles": "unplaceable_reasons",
+            "requirements": "requirements_by_task",
             "room": "capacity",
+            "room_with": "capacity_for",
+            "sharing_room": "projects_sharing_capacity",
             "take_back": "pause_prefetch",
         }
     },
@@ -345,8 +353,10 @@ RENAMED_MEMBERS = {
         "Context": {
             "described": "openapi_document",
             "follower": "watcher",
+            "longest_rest": "max_poll_interval",
             "placing": "placement_check",
             "resting": "hold_waiting_slot",
+            "shared_placing": "shared_placement_check",
             "streams": "waiting_slots",
             "warning": "placement_warning",
             "working": "worker_slots",

@@ -1089,10 +1089,12 @@ RENAMED = {
         "STALLED": "stage2_zk.scheduler.prefetch:STALL_TIMEOUT",
         "TOLD": "MAX_EXPLAINED_TASKS",
         "chosen": "explain_choice",
+        "digest_of": "requirements_digest",
         "none_yet": "explain_no_agent",
         "rejection_reason": "stage2_zk.scheduler.explanations:rejection_reason",
         "verdict": "stage2_zk.scheduler.explanations:rejection_reason",
     },
+    "stage2_zk.scheduler.prefetch": {"PrefetchCredits": "PrefetchLimits"},
     "stage2_zk.scheduler.scans.crash_loops": {
         "BOOTS": "CRASH_LOOP_RESTARTS",
         "Crashing": "CrashLoopScan",

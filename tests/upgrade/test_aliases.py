@@ -125,3 +125,10 @@ def test_an_object_with_the_old_methods_of_a_protocol_needs_no_base_class(tmp_pa
     group = ExecutorContext(tmp_path, enclosures=Enclosures()).enclosures.create_group({})
     assert group.count_alive() == 3
     assert group.signal(15, skip_main=True) == (15, True)
+
+
+def test_the_placement_and_its_prefetch_limits_have_their_old_names() -> None:
+    placement = import_module("stage2_zk.scheduler.placement").Placement
+    prefetch = import_module("stage2_zk.scheduler.prefetch")
+    assert placement.has_room is placement.has_capacity
+    assert prefetch.PrefetchCredits is prefetch.PrefetchLimits
