@@ -23,9 +23,7 @@ _FILTERED_PAGE = 200
 @click.command("list", short_help="List tasks, newest first.")
 @status_option
 @click.option("-t", "--type", "types", metavar="TYPE", multiple=True, help="Only tasks of this type (repeatable).")
-@click.option(
-    "-n", "--name", metavar="BEGINNING", default="", help="Only tasks whose name or function begins with this."
-)
+@click.option("-n", "--name", metavar="BEGINNING", help="Only tasks whose name or function begins with this.")
 @click.option("-a", "--agent", "agents", metavar="ID", multiple=True, help="Only tasks on this agent (repeatable).")
 @click.option(
     "--tag", "tags", type=PairType(), multiple=True, help="Only tasks with this tag (repeatable: with all of them)."
@@ -73,6 +71,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
 
     if options["quick"] and options["grep"] is None:
         raise click.UsageError("--quick needs --grep TEXT.")
+    _warn_of_empty_filters(options)
     with open_tasks(ctx, options["redis_url"]) as connection:
         if options["grep"] is not None:
             from dts_tools.cli.commands.grep import list_matches
@@ -97,6 +96,14 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
             raise error
 
 
+def _warn_of_empty_filters(options: Mapping[str, Any]) -> None:
+    """An unset variable can make a list too long, and `xargs dts cancel` may read that list."""
+    given = {"--name": [options["name"]], "--type": options["types"], "--agent": options["agents"]}
+    for option, values in given.items():
+        if "" in values:
+            print_note(f"warning: {option} is empty, so the list may have more tasks than you meant.")
+
+
 def _why_empty(query: "Query", statuses: Sequence[ShownStatus]) -> str:
     from dts_client.query import given_fields
 
@@ -118,7 +125,7 @@ def _query(options: Mapping[str, Any]) -> "Query":
     return Query(
         statuses=stored_statuses(options["statuses"]),
         types=tuple(type_.upper() for type_ in options["types"]),
-        name=options["name"],
+        name=options["name"] or "",
         agents=tuple(options["agents"]),
         tags=dict(options["tags"]),
         jobs=patterns,

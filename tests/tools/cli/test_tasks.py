@@ -132,6 +132,12 @@ def test_an_empty_list_says_whether_a_filter_is_the_reason(dts: Dts, monkeypatch
         assert dts("list", option).stderr == "No task matches.\n", option
 
 
+def test_an_empty_filter_gets_a_warning(dts: Dts) -> None:
+    assert "warning" not in dts("list").stderr
+    for option in ("--name", "--type", "--agent"):
+        assert f"warning: {option} is empty" in dts("list", option, "").stderr
+
+
 def test_list_pages_through_all_tasks(dts: Dts) -> None:
     ids = [f"t{number}" for number in range(7)]
     submit(dts, *ids)
