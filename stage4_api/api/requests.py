@@ -250,8 +250,13 @@ class Listing(BaseModel):
     cursor: str = Field("", max_length=300, description="nextCursor of the previous page")
 
     def query(self) -> Query:
-        """Return these parameters as a query for the service."""
-        tags = dict(tag.split(":", 1) for tag in self.tag)
+        """Return these parameters as a query for the service. Raises Problem."""
+        tags: dict[str, str] = {}
+        for tag in self.tag:
+            name, value = tag.split(":", 1)
+            if tags.setdefault(name, value) != value:
+                english = "the tag {} is given twice, with different values; remove one"
+                raise Problem(problems.BAD_QUERY, phrase("filter.two-values", english, repr(name)), parameter="tag")
         since = to_seconds(self.since) if self.since else None
         until = to_seconds(self.until) if self.until else None
         return Query(

@@ -17,9 +17,10 @@ from common.domain.tracing import acting_as
 from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed
+from common.text.phrases import phrase
 from dts_client.run_names import RunName
 from stage4_api.api import requests
-from stage4_api.api.problems import Problem
+from stage4_api.api.problems import BAD_QUERY, Problem
 from stage4_api.api.requests import parse_query
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.lookup import jobs_titled
@@ -44,7 +45,6 @@ RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
 """The statuses to choose from. The others last a moment, and are offered with the steps."""
 FILTERS = ("status", "retried", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
-FIELDS = (*FILTERS, "zone", "steps", "quick", "order", "limit", "cursor", "trail")
 WAY_BACK = 10
 """How many previous pages can be opened again."""
 WORKS_FOR = 1.0
@@ -169,7 +169,10 @@ def _listing(asked: MultiDict[str, str], now: float) -> requests.Listing:
         if text := given.pop(name, ""):
             given[end] = with_zone(text, named_zone(asked), end=name == "to")
     within = asked.get("within", "")
-    if within.isdecimal() and len(within) < 10 and "since" not in given:
+    if within and not within.isdecimal():
+        why = phrase("filter.within", "within: {} is not a number of seconds, like 3600", repr(within[:100]))
+        raise Problem(BAD_QUERY, why)
+    if within and len(within) < 10 and "since" not in given:
         # Full minutes, so that the same question has the same answer for a while.
         given["since"] = datetime.fromtimestamp((now - int(within)) // 60 * 60, UTC).isoformat()
     listing: requests.Listing = parse_query(requests.Listing, given)
@@ -248,10 +251,7 @@ def _selected() -> list[RunRef]:
 def _all_matching(visit: PageRequest, act: Action, verb: str) -> Sequence[FlashMessage]:
     """Change all runs that match the filter of the page, the oldest first. Stops after WORKS_FOR seconds."""
     clock, cursor, answers = visit.context.clock, "", Counter[Answer]()
-    given = parse_qsl(request.form.get("query", ""))
-    asked = _filter_fields(MultiDict(given))
-    # During an upgrade, the page may come from a console with more filters. `_listing` applies or refuses them.
-    asked.update([(name, text) for name, text in given if name not in FIELDS])
+    asked = _filter_fields(MultiDict(parse_qsl(request.form.get("query", ""))))
     query = replace(_listing(asked, clock.time()).query(), oldest_first=True)
     until = clock.monotonic() + WORKS_FOR
     steps, changed = request.form["all"] != "runs", set[RunRef]()
@@ -276,13 +276,16 @@ def messages_for(verb: str, answers: Counter[Answer]) -> Sequence[FlashMessage]:
 
 
 def _filter_fields(given: MultiDict[str, str]) -> MultiDict[str, str]:
-    """Return the fields of the filter that are not empty. One field contains all tags."""
+    """Return the fields of the filter that are not empty. One field contains all tags.
+
+    Unknown fields stay, so that `_listing` refuses them. Without them, an action would change too many runs.
+    """
     asked: MultiDict[str, str] = MultiDict()
     for name, text in given.items(multi=True):
         tags = [f"{tag}:{value}" if sign else tag for tag, sign, value in parse_pairs(text)]
         words = tags if name == "tag" else [trimmed(text)]
         for word in words:
-            if name in FIELDS and word:
+            if name != "project" and word:
                 asked.add(name, word)
     return asked
 

@@ -64,6 +64,21 @@ def test_workflows_are_cancelled_and_retried_with_tasks(browser: Browser, backen
     assert len(listed(browser.get("/tasks?status=PENDING").text)) == 3
 
 
+@pytest.mark.parametrize(
+    ("query", "named"),
+    [("tags=team:a", "tags"), ("staus=FAILED", "staus"), ("within=1x", "1x"), ("tag=team:a&tag=team:b", "twice")],
+)
+def test_a_mistyped_filter_lists_and_cancels_nothing(
+    browser: Browser, backend: ConsoleBackend, query: str, named: str
+) -> None:
+    backend.submit("task", tags={"team": "b"})
+    page = browser.get(f"/runs?{query}")
+    assert (page.status, listed(page.text)) == (400, [])
+    assert re.search(f"Invalid filter.*{named}", page.text)
+    browser.post("/tasks/cancel", all="runs", query=query)
+    assert listed(browser.get("/runs?status=PENDING").text) == ["task"]
+
+
 @pytest.mark.parametrize("order", ["oldest", "newest"])
 def test_a_workflow_whose_only_step_was_skipped_is_among_the_successes(office: nesting.Nesting, order: str) -> None:
     steps = {"tasks": {"only": {"content": "x", "onlyIf": {"from": "go"}}}}
