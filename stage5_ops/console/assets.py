@@ -22,6 +22,9 @@ KINDS: Mapping[str, str] = {
     "log-terminal.js": "text/javascript; charset=utf-8",
     "log-view.js": "text/javascript; charset=utf-8",
     "login-link.js": "text/javascript; charset=utf-8",
+    "plan.css": "text/css; charset=utf-8",
+    "run.css": "text/css; charset=utf-8",
+    "start.css": "text/css; charset=utf-8",
     "unsaved.js": "text/javascript; charset=utf-8",
     "zones.js": "text/javascript; charset=utf-8",
 }
