@@ -100,15 +100,20 @@ class StoreDays(Operations):
 
     @reads(Role.VIEWER, project=From.SCOPE)
     def day_choices(self, cells: Sequence[str], patterns: Sequence[str] | None = None) -> list[str]:
-        """Return the `choice` of all work that a repair can take in some cells, given like `payout/2027-03-01`."""
+        """Return the `choice` of all work that a repair can take in some cells, given like `payout/2027-03-01`.
+
+        A date without a job stands for that day of all jobs.
+        """
+        table = _Reader(self._store, patterns)
         wanted: dict[str, set[date]] = defaultdict(set)
         for cell in cells:
-            job_id, _, day = cell.partition("/")
-            wanted[job_id].add(_parse_day(day))
+            named, has_job, text = cell.rpartition("/")
+            day = _parse_day(text)
+            for job_id in [named] if has_job else sorted(table.visible & table.index.owing):
+                wanted[job_id].add(day)
         if not wanted:
             return []
         first = min(map(min, wanted.values()))
-        table = _Reader(self._store, patterns)
         rows = table.rows(table.read(list(wanted), first), [first.isoformat()])
         chosen = [(rows[job_id], day) for job_id in wanted if job_id in rows for day in sorted(wanted[job_id])]
         return [work["choice"] for row, day in chosen for work in row.work_of(day.isoformat()) if work["choice"]]

@@ -78,3 +78,19 @@ def test_the_table_ends_with_today_in_the_zone_that_is_ahead(month: June) -> Non
     ahead = month.days.day_table(zone="Pacific/Kiritimati")
     assert len(ahead["days"]) == 14
     assert behind["days"][-1] == behind["today"] < ahead["today"]
+
+
+def test_a_date_alone_chooses_that_day_of_all_jobs_that_the_caller_sees(month: June) -> None:
+    for name in ("pay", "ship", "well"):
+        month.nightly(name, params=DAY)
+    for name, day in (("pay", 1), ("pay", 2), ("ship", 2)):
+        month.fail(name, june(day))
+    month.succeed("well", 2)
+
+    night = month.days.day_choices([june(2)])
+
+    assert len(night) == 2
+    assert night == month.days.day_choices([f"pay/{june(2)}", f"ship/{june(2)}"])
+    assert month.days.day_choices([june(2), f"ship/{june(2)}"]) == night
+    assert month.days.day_choices([june(2)], ["ship"]) == night[1:]
+    assert month.days.day_choices([june(3)]) == []
