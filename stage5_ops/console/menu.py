@@ -21,6 +21,7 @@ class MenuEntry:
 
 _FIRST = (
     MenuEntry("/jobs", "jobs", "daily"),
+    MenuEntry("/days", "days", "daily"),
     MenuEntry("/runs", "runs", "daily"),
     MenuEntry("/system", "system", "cluster", server=True),
     MenuEntry("/dead-letters", "letters", "cluster", server=True),

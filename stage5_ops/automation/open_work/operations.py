@@ -10,6 +10,7 @@ from common.process.tokens import Role
 from common.text.name_patterns import matches
 from stage5_ops.automation.open_work.model import (
     AllowedWork,
+    JobWork,
     OpenWorkList,
     RepairRule,
     UndoneWork,
@@ -44,9 +45,7 @@ class StoreOpenWork(Operations):
         share = MOST_LISTED // max(1, len(listed))
         rows = store.of_jobs(listed, max(1, min(per_job, share)), all_reasons=all_reasons)
         if patterns is not None:
-            for work in (work for row in rows for work in row["work"]):
-                work["pausedBy"] = work["pauseReason"] = None
-                work["followers"] = [name for name in work["followers"] if matches(patterns, name)]
+            hide_from_runner(rows, patterns)
         return OpenWorkList(jobs=rows, total=len(rows) + len(job_ids[limit:]))
 
     @reads(Role.VIEWER, project=From.SCOPE)
@@ -80,6 +79,13 @@ class StoreOpenWork(Operations):
         if not OpenWorkStore(self._store).allow_again(job_id, work_id, by).done:
             raise InvalidJob(f"there is no job {job_id!r} with `once`")
         return AllowedWork(jobId=job_id, workId=work_id)
+
+
+def hide_from_runner(rows: Sequence[JobWork], patterns: Sequence[str]) -> None:
+    """Remove what a runner with these patterns may not see: the details of pauses, and other people's followers."""
+    for work in (work for row in rows for work in row["work"]):
+        work["pausedBy"] = work["pauseReason"] = None
+        work["followers"] = [name for name in work["followers"] if matches(patterns, name)]
 
 
 OPERATIONS = [StoreOpenWork]

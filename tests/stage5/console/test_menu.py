@@ -53,7 +53,7 @@ def test_the_menu_has_exactly_the_pages_that_a_role_can_open(make_api: MakeApi, 
     user = api.browser()
     user.log_in(secret)
     allowed = [path for path in paths_in_menu(admin) if user.get(path).status != 403]
-    assert allowed[:2] == ["/jobs", "/runs"]
+    assert allowed[:3] == ["/jobs", "/days", "/runs"]
     assert paths_in_menu(user) == allowed
 
 

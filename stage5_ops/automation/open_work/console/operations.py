@@ -8,10 +8,12 @@ from common.domain.result import Reason
 from common.domain.task import Task
 from common.features.operations.declarations import From, Operations, reads
 from common.features.queries.documents import task_document
+from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from common.text.error_line import error_line
-from stage5_ops.automation.open_work.model import JobWork, OpenWork
-from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.open_work.missing import count_missing, without_days
+from stage5_ops.automation.open_work.model import JobWork, OpenWork, OpenWorkList
+from stage5_ops.automation.open_work.operations import StoreOpenWork, hide_from_runner
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.step_names import step_title
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
@@ -46,19 +48,36 @@ class StoreWorkPages(Operations):
     """`patterns` are those of a runner's jobs."""
 
     @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
+    def missing_runs(self, patterns: Sequence[str] | None = None) -> dict[str, int]:
+        """Count the open work of each job, and schedule without a job, that has any."""
+        return count_missing(self._store, patterns)
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
+    def causes_without_days(self, patterns: Sequence[str] | None = None) -> OpenCauses:
+        """Like `open_causes`, for the jobs that have no row in the table of days."""
+        job_ids = without_days(self._store, list(count_missing(self._store, patterns)))
+        jobs = OpenWorkStore(self._store, scope()).of_jobs(job_ids[:JOBS_READ], WORK_PER_JOB, all_reasons=True)
+        if patterns is not None:
+            hide_from_runner(jobs, patterns)
+        return self._by_cause(OpenWorkList(jobs=jobs, total=len(job_ids)), for_runner=patterns is not None)
+
+    @reads(Role.VIEWER, project=From.SCOPE, fresh=0.5)
     def open_causes(self, patterns: Sequence[str] | None = None, limit: int = 0) -> OpenCauses:
         """Group the jobs that have open work by their errors, with the largest group first.
 
-        Without a `limit`, it reads as many jobs as the start page lists.
+        Without a `limit`, it reads JOBS_READ jobs.
         """
         found = StoreOpenWork(self._store).open_work("", limit or JOBS_READ, WORK_PER_JOB, patterns, all_reasons=True)
+        return self._by_cause(found, for_runner=patterns is not None)
+
+    def _by_cause(self, found: OpenWorkList, *, for_runner: bool) -> OpenCauses:
         counts = OpenWorkStore(self._store).open_counts([job["jobId"] for job in found["jobs"]])
         jobs = [
             FailedJob(**job, retries=min(count, job["count"]), step="", cause=_recorded_cause(job))
             for job, count in zip(found["jobs"], counts, strict=True)
         ]
         with suppress(ArchiveUnavailable):
-            self._add_errors([job for job in jobs if _last_failure(job)["cause"]], for_runner=patterns is not None)
+            self._add_errors([job for job in jobs if _last_failure(job)["cause"]], for_runner=for_runner)
         groups: dict[str, list[FailedJob]] = {}
         for job in sorted(jobs, key=lambda job: job["work"][0]["plannedAt"]):
             reason = _last_failure(job)["reason"]

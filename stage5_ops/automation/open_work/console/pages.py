@@ -3,8 +3,12 @@
 from collections.abc import Iterable
 from contextlib import suppress
 
-from common.domain.errors import DtsError
+from flask import g
+
+from common.domain.errors import DtsError, Rejected
 from common.domain.status import Status
+from common.service.tasks import TaskService
+from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.console.questions import work_of_runs
 from stage5_ops.automation.open_work.model import (
     JobWork,
@@ -14,11 +18,33 @@ from stage5_ops.automation.open_work.model import (
     days_of,
     superseded_advice,
 )
-from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.open_work.operations import MOST_LISTED, StoreOpenWork
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
 LISTED = 10
+
+
+def missing_runs(visit: PageRequest) -> dict[str, int] | None:
+    """Return how many runs are missing in each job that lacks any, or None if that is unknown.
+
+    All pages count with this. A page reads it once, however many jobs it marks.
+    """
+    if "missing_runs" not in g:
+        g.missing_runs = None
+        with suppress(DtsError):
+            g.missing_runs = missing_runs_in(visit.context.service)
+    counts: dict[str, int] | None = g.missing_runs
+    return counts
+
+
+def missing_runs_in(service: TaskService) -> dict[str, int]:
+    """Like `missing_runs`, for the jobs that a service shows. Raises DtsError."""
+    with suppress(Rejected):
+        return StoreWorkPages.on(service).missing_runs()
+    # Task-managers of an earlier version have only the slower list.
+    found = StoreOpenWork.on(service).open_work("", MOST_LISTED, 1, all_reasons=True)
+    return {job["jobId"]: job["count"] for job in found["jobs"]}
 
 
 def left_by_cancel(visit: PageRequest, *run_ids: str) -> list[OpenWork]:
@@ -54,6 +80,7 @@ def work_of_failures(visit: PageRequest, runs: Iterable[Run]) -> dict[RunRef, Wo
 TEMPLATE_GLOBALS = {
     "days_of": days_of,
     "left_by_cancel": left_by_cancel,
+    "missing_runs": missing_runs,
     "repair_rule_of": repair_rule_of,
     "superseded_advice": superseded_advice,
     "open_work_of": open_work_of,
