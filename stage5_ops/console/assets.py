@@ -1,4 +1,4 @@
-"""Serves the stylesheet, the scripts and the icon. Pages load nothing from other servers."""
+"""Serves the stylesheets, the scripts, the font and the icon. Pages load nothing from other servers."""
 
 import hashlib
 from collections.abc import Mapping
@@ -8,6 +8,8 @@ from pathlib import Path
 from flask import Blueprint, Response, abort, request
 
 FOLDER = Path(__file__).parent / "assets"
+FONT = "inter-4.woff2"
+"""The Latin letters of Inter. Another version needs another name, because console.css can't add a hash."""
 KINDS: Mapping[str, str] = {
     "console.css": "text/css; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
@@ -15,6 +17,8 @@ KINDS: Mapping[str, str] = {
     "editor.js": "text/javascript; charset=utf-8",
     "first-steps.js": "text/javascript; charset=utf-8",
     "icon.svg": "image/svg+xml",
+    "icons.css": "text/css; charset=utf-8",
+    FONT: "font/woff2",
     "log-blocks.js": "text/javascript; charset=utf-8",
     "log-panel.js": "text/javascript; charset=utf-8",
     "log-reader.js": "text/javascript; charset=utf-8",
@@ -41,7 +45,7 @@ def add_to(blueprint: Blueprint) -> None:
         response = Response(text, content_type=KINDS[name])
         response.set_etag(mark)
         # The address contains a hash, so it changes with the file, and browsers may cache it forever.
-        known = request.args.get("v") == mark
+        known = request.args.get("v") == mark or name == FONT
         response.headers["Cache-Control"] = "public, max-age=31536000, immutable" if known else "no-cache"
         response.make_conditional(request)
         return response

@@ -22,10 +22,10 @@ from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageReq
 from stage5_ops.console.sessions import Session, new_session, parse_session
 
 POLICY = (
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; "
-    "base-uri 'none'; frame-ancestors 'none'"
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; "
+    "connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 )
-"""The Content-Security-Policy: pages may load only files of this server, and no inline scripts."""
+"""The Content-Security-Policy: only files of this server, and no inline scripts. icons.css needs `data:`."""
 HEADERS = {
     "Content-Security-Policy": POLICY,
     # With this policy, browsers send the referrer that `login_path` needs after a POST.
