@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-SAME_DAY = {"day": {"from": "day"}}
+REGION = {"type": "choice", "choices": ["eu", "us"], "default": "eu"}
 MACHINES = {"db1": "db", "app1": "app", "web1": "web", "web2": "web", "web3": "web"}
 """The role of each machine."""
 
@@ -21,6 +21,7 @@ class SampleJob:
     day: str = ""
     """The default of its date, if it has one."""
     role: str = "app"
+    has_regions: bool = False
 
     def definition(self) -> dict[str, Any]:
         task = {"content": self.command, "cwd": "/srv/shop", "labels": {"role": self.role}}
@@ -32,13 +33,18 @@ class SampleJob:
             job["schedule"] = {"cron": self.cron, "timezone": "UTC"}
         if self.after:
             job["params"] = {"day": {"type": "date"}}
-            job["after"] = {"job": self.after, "params": SAME_DAY}
+        if self.has_regions:
+            job["params"]["region"] = REGION
+        if self.after:
+            job["after"] = {"job": self.after, "params": {name: {"from": name} for name in job["params"]}}
         return job
 
 
 JOBS = {
-    "payout": SampleJob("Pay the sellers for one day", "./payout", 410, "0 2 * * *", day="yesterday"),
-    "receipt": SampleJob("Mail each seller a receipt", "./receipts", 48, after="payout", day="yesterday"),
+    "payout": SampleJob("Pay the sellers for one day", "./payout", 410, "0 2 * * *", day="yesterday", has_regions=True),
+    "receipt": SampleJob(
+        "Mail each seller a receipt", "./receipts", 48, after="payout", day="yesterday", has_regions=True
+    ),
     "snapshot": SampleJob("Copy a day's orders to the warehouse", "./snapshot", 860, "0 1 * * *", day="yesterday"),
     "sales-report": SampleJob("Send the sales of one day", "./report", 170, after="snapshot", day="yesterday"),
     "reconcile": SampleJob("Compare orders and bank statement", "./reconcile", 530, "30 6 * * 1-5", day="today"),
@@ -49,6 +55,7 @@ JOBS = {
     "renew-tls": SampleJob("Renew certificates that expire soon", "certbot renew", 9, "0 6 * * 1", role="web"),
     "restore-staging": SampleJob("Copy last night's backup to staging", "./restore", 1100, role="db"),
 }
+PAYOUT_IN_AMERICA = {"job": "payout", "cron": "0 8 * * *", "timezone": "UTC", "params": {"region": "us"}}
 RELEASE = {
     "description": "Build a version, and roll it out on all web servers",
     "params": {"version": {"type": "text", "pattern": "[0-9.]+"}},
@@ -61,10 +68,11 @@ RELEASE = {
                 "onEach": ["web1", "web2", "web3"],
             },
             "announce": {"content": "./announce", "needs": ["install"]},
+            "undo": {"content": "./undo", "when": "failure", "undoes": ["install"]},
         }
     },
 }
-STEP_SECONDS = {"build": 205, "install": 52, "announce": 3}
+STEP_SECONDS = {"build": 205, "install": 52, "announce": 3, "undo": 20}
 
 _BANK = "bank.example.com: 503 Service Unavailable"
 FAILURES = {

@@ -22,6 +22,7 @@ from common.domain.result import Result, success
 from common.domain.task import Task
 from common.domain.term import Term
 from common.features.queries.overview import AGENT_LABEL
+from common.features.schedules.schedule import Schedule
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.process.settings import Settings
 from common.text.timestamps import from_seconds
@@ -33,7 +34,7 @@ from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from tests.stage5.automation.jobs.console.sample_jobs import put, start
 from tests.stage5.console.conftest import BOOT, ConsoleApp, ConsoleBackend, StubOverviewService
-from tests.stage5.console.sample_company import FAILURES, JOBS, MACHINES, RELEASE, STEP_SECONDS
+from tests.stage5.console.sample_company import FAILURES, JOBS, MACHINES, PAYOUT_IN_AMERICA, RELEASE, STEP_SECONDS
 from tests.stage5.console.sample_schedules import failed
 from tests.support.clock import DAY, HOUR, MINUTE, StoreClock, new_clock
 from tests.support.servers import RedisProcess
@@ -92,6 +93,7 @@ class Shop:
         for job_id, job in JOBS.items():
             put(self._backend, job_id, job.definition())
         put(self._backend, "release", RELEASE)
+        self._backend.service.put_schedule("payout-us", Schedule.of(PAYOUT_IN_AMERICA), "api-1/mia")
         self._store.announce("manager m1", [*STAGE_5_FEATURES, *FEATURES], [], LONG_LEASE)
         OpenWorkScan(self._store).step()
         for days_ago in range(days, -1, -1):
@@ -107,6 +109,9 @@ class Shop:
             case 10:
                 start(self._backend, "snapshot", day=yesterday)
             case 8:
+                self._backend.service.pause_schedule("payout-us", "api-1/mia")
+            case 7:
+                self._backend.service.resume_schedule("payout-us", "api-1/mia")
                 start(self._backend, "restore-staging")
             case 6:
                 StoreOpenWork.on(self._backend.service).close_work("reconcile", None, "checked manually", "api-1/mia")
