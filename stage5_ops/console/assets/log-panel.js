@@ -31,6 +31,7 @@ class LogPanel {
     this.buffer = new LogBuffer(Number(log.dataset.attempt), this.headSize, (block) => this.view.isRead(block));
     this.#listen(signal);
     this.tools.hidden = false;
+    this.card.querySelector(".log-tools").hidden = false;
     log.scrollTop = log.scrollHeight;
     log.ariaBusy = "true";
     this.#showMatches();
@@ -100,7 +101,11 @@ class LogPanel {
       copy: () => this.#copyAll(),
       full: () => (document.fullscreenElement ? document.exitFullscreen() : this.card.requestFullscreen()),
     };
-    this.tools.addEventListener("click", ({ target }) => actions[target.dataset.tool]?.(target), { signal });
+    this.card.addEventListener("click", ({ target }) => {
+      if (!target.dataset.tool) return;
+      target.closest(":popover-open")?.hidePopover();
+      actions[target.dataset.tool](target);
+    }, { signal });
     this.field.addEventListener("input", () => {
       clearTimeout(this.#searching);
       this.#searching = setTimeout(() => this.#find(), SEARCH_AFTER);

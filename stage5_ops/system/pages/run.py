@@ -8,7 +8,7 @@ from typing import Any
 from flask import Response, request
 from werkzeug.datastructures import MultiDict
 
-from common.domain.errors import CorruptTask, Unavailable, UnknownMethod
+from common.domain.errors import CorruptTask, DtsError, Unavailable, UnknownMethod
 from common.domain.ids import name_of
 from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import task_document
@@ -28,6 +28,7 @@ from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.jobs.console.last_success import since_last_success
+from stage5_ops.automation.jobs.console.rollbacks import StoreRollbacks
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import Run
 from stage5_ops.base.step_names import step_label
@@ -94,6 +95,7 @@ def _page(
         actions=actions,
         choice=actions.choice(document, steps.get("outer")),
         decisions=_decisions(visit, document, task),
+        is_rolled_back=_is_rolled_back(visit, document),
         requests_inside=_requests_inside(visit, document),
         **(task_details(visit, shown) if shown else {}),
         **steps,
@@ -184,6 +186,14 @@ def _decisions(
     ]
     by_time = {(decision["decidedAt"], decision["decidedBy"]): decision for decision in made}
     return [by_time[key] for key in sorted(by_time)]
+
+
+def _is_rolled_back(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> bool:
+    if "steps" in run and run["status"] == "FAILED" and any(step["when"] == "failure" for step in run["steps"]):
+        # Task-managers of an earlier version don't say.
+        with suppress(DtsError):
+            return StoreRollbacks.on(visit.context.service).is_rolled_back(run["workflowId"])
+    return False
 
 
 def _requests_inside(visit: PageRequest, run: TaskDocument | WorkflowDocument) -> list[str]:

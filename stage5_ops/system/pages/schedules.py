@@ -17,7 +17,6 @@ from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.form_work import CheckedWork
-from stage5_ops.automation.jobs.console.job import MARKS
 from stage5_ops.automation.jobs.console.questions import ask_before_work, is_refused
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.pause_records.documents import Pause
@@ -44,8 +43,7 @@ def show(visit: PageRequest) -> Response:
         query = urlencode(list(request.args.items(multi=True)))
         return redirect_to(f"/jobs/{schedule_id}?{query}".rstrip("?"))
     job_runs = list(map(Run.of, job["runs"] if job else ()))
-    recent = [Run.of(run | {"createdAt": run["time"]}) for run in found["runs"] if run.get("status")]
-    return visit.page("schedule.html", live=True, schedule=found, job_runs=job_runs, recent=recent[:MARKS])
+    return visit.page("schedule.html", live=True, schedule=found, job_runs=job_runs)
 
 
 def pause(visit: PageRequest) -> Response:

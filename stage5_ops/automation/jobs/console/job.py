@@ -1,11 +1,11 @@
-"""The page of a job: its form, its runs and their statistics. It also shows the tasks with one name. Internal."""
+"""The page of a job: its form, its days and its runs. It also shows the tasks with one name. Internal."""
 
 import hashlib
 import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any
 from urllib.parse import urlencode
 
@@ -28,18 +28,21 @@ from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.form import RunForm, filled_fields, relative_dates, sent_fields
 from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.lookup import find_job, id_of, is_editable, jobs_of, unknown
-from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, start_of
+from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear, cursor_before, last_run, start_of
 from stage5_ops.automation.jobs.console.questions import ask_before_work, operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.console.run_statistics import statistics_of
 from stage5_ops.automation.jobs.console.schedule import schedule_of, still_starting
 from stage5_ops.automation.jobs.console.year import months_of
 from stage5_ops.automation.jobs.documents import JobDocument, Started
+from stage5_ops.automation.open_work.days.console.pages import first_rows
 from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 
 RUNS, CALLS = 200, 5
 """How many runs are evaluated, and with how many calls tasks of one name are looked for."""
-LISTED, MARKS = 20, 10
+LISTED = 15
+MARKS = 10
+"""How many runs of each job the list of jobs shows."""
 
 
 def show_job(visit: PageRequest) -> Response:
@@ -146,12 +149,19 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         newest, listed, older = [], None, ""
     if job is None and not newest:
         raise unknown(job_id)
-    year, year_unknown = None, False
+    table = first_rows(visit, job_id) if job else None
+    has_table = bool(table and table["jobs"])
+    # A runner does not get the schedule, whose time zone decides the dates in the form.
+    lacks_zone = job and job["params"] and not visit.may("viewer")
+    year = None
+    year_unknown = False
     try:
-        year = StoreJobYear.on(visit.context.service).job_year(job_id)
+        if day or lacks_zone or not has_table:
+            year = StoreJobYear.on(visit.context.service).job_year(job_id)
     except DtsError:
         # The form and the newest runs are of use without it.
         year_unknown = True
+    today = year["lastDay"] if year else _today(visit, job)
     return _page(
         visit,
         newest,
@@ -161,7 +171,7 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         schedule=job and schedule_of(visit, job),
         still_starting=job and still_starting(visit, job),
         form=form,
-        dates=(form and form.dates) or (relative_dates(year["lastDay"]) if year else {}),
+        dates=(form and form.dates) or ({} if lacks_zone and not year else relative_dates(today)),
         editable=job and is_editable(visit, job),
         listed=listed,
         cursor=cursor,
@@ -170,9 +180,16 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
         page_zone=day and _zone_of(job),
         failed_tasks=day and year and visit.may("viewer") and _failed_tasks_path(job_id, year, day),
         year=year,
-        year_unknown=year_unknown,
-        months=year and months_of(year),
+        year_unknown=year_unknown and not has_table,
+        months=months_of(year) if year and not has_table else [],
+        table=table,
+        last_run=last_run(newest),
     )
+
+
+def _today(visit: PageRequest, job: JobDocument | None) -> str:
+    zone = load_zone(_zone_of(job)).info
+    return datetime.fromtimestamp(visit.context.clock.time(), zone).date().isoformat()
 
 
 def _asked_day() -> date | None:
@@ -254,7 +271,6 @@ def _page(visit: PageRequest, runs: Sequence[Run], status: int = 200, **values: 
         figures=statistics_of(runs),
         failure=failure,
         failed_task=_failed_task(visit, failure.ref) if live and failure else None,
-        marks=MARKS,
         days=RELATIVE_DAYS,
         **values,
     )

@@ -18,6 +18,7 @@ from common.process.tokens import Role
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.console.form_work import StoreFormWork
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
+from stage5_ops.automation.jobs.console.rollbacks import StoreRollbacks
 from stage5_ops.automation.jobs.console.schedule_runs import runs_in_history
 from stage5_ops.automation.jobs.console.usual import COMPARED, duration_of, times_usual, usual_duration
 from stage5_ops.automation.jobs.store import JobStore
@@ -91,7 +92,7 @@ class StoreJobYear(Operations):
             "firstDay": first.isoformat(),
             "lastDay": today.isoformat(),
             "days": self._days(job_id, first, today, info),
-            "lastRun": _last_run(runs),
+            "lastRun": last_run(runs),
         }
 
     @reads(Role.VIEWER, project=From.NAME, fresh=30.0)
@@ -171,7 +172,7 @@ def cursor_before(seconds: float) -> str:
     return f"{max(0, round(seconds * 1000) - 1)}:~"
 
 
-def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
+def last_run(runs: Sequence[Run]) -> JobLastRun | None:
     """Return the newest run that has ended, compared with those before it."""
     for index, run in enumerate(runs):
         if (seconds := duration_of(run)) is not None:
@@ -185,4 +186,4 @@ def _last_run(runs: Sequence[Run]) -> JobLastRun | None:
     return None
 
 
-OPERATIONS = [StoreFormWork, StoreJobYear, StoreJobListing]
+OPERATIONS = [StoreFormWork, StoreJobYear, StoreJobListing, StoreRollbacks]
