@@ -48,6 +48,11 @@ class ScheduleColumns:
         self._shift = timedelta(min(shifts, default=RELATIVE_DAYS[step_day or "today"]))
         self.zone: tzinfo = load_zone((job_zone or row.get("zone") or zone) if dates or step_day else zone).info
 
+    @property
+    def steady_values(self) -> dict[str, Any]:
+        """The values that are the same on each day."""
+        return {name: value for name, value in self.params_at(time=0).items() if name not in self._dated}
+
     def day_of(self, time: float) -> str:
         """Return the column of a time, in seconds since 1970."""
         return self._fixed if self.is_fixed else (self._local_day(time) + self._shift).isoformat()

@@ -10,6 +10,8 @@ DAY_PATTERN = r"^2[0-9]{3}-[0-9]{2}-[0-9]{2}$"
 DAYS_SHOWN = 14
 MOST_ROWS = 200
 """The most rows in one answer."""
+OTHER_WORK = "*"
+"""In place of a schedule's id: the row for the work of a job that none of its schedules asks for."""
 
 DayState = Literal["open", "unknown", "running", "done-twice", "closed", "done", "no-record", "not-due"]
 """The most urgent comes first. `no-record`: dts can't say what happened on that day, and lists nothing as owed."""
@@ -40,6 +42,8 @@ class DayWork(TypedDict):
     count: int
     """How many times of a schedule it stands for; 0 if it only explains an empty day."""
     params: dict[str, Value]
+    scheduleId: NotRequired[str]
+    """The schedule that has asked for it, which may be that of the job that it follows, or may be gone."""
     plannedAt: str | None
     reason: DayReason | None
     """Why it is not done."""
@@ -68,6 +72,16 @@ class Day(TypedDict):
     """Whether the old system may have done some of its open work since a restored backup."""
 
 
+class ScheduleDays(TypedDict):
+    """The part of a job's days that one schedule asks for. A follower has the schedules of the job that it follows."""
+
+    scheduleId: str
+    """`*` for the work that fits no schedule, like a manual run with other values."""
+    params: dict[str, Value]
+    """The values that tell it from the other schedules; empty if there are none."""
+    days: list[Day]
+
+
 class JobDays(TypedDict):
     """A row of the table, with one cell for each of the table's days."""
 
@@ -80,6 +94,8 @@ class JobDays(TypedDict):
     olderNotDone: int
     """How much open or unknown work it has before the first of the table's days."""
     days: list[Day]
+    schedules: NotRequired[list[ScheduleDays]]
+    """The same days for each schedule, if it has several. Those with open or unknown work come first."""
 
 
 class DayTable(TypedDict):

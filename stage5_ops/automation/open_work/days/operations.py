@@ -1,5 +1,6 @@
 """The operations on the table of days. Internal."""
 
+import json
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -27,12 +28,14 @@ from stage5_ops.automation.open_work.days.model import (
     DayWork,
     JobDays,
 )
-from stage5_ops.automation.open_work.days.order import Families
+from stage5_ops.automation.open_work.days.order import Families, Place
 from stage5_ops.automation.open_work.days.recorded import newest_first
 from stage5_ops.automation.open_work.days.row import Row
+from stage5_ops.automation.open_work.days.schedule_rows import ScheduleRows
 from stage5_ops.automation.open_work.days.store import DayStore, StoredRow
 from stage5_ops.automation.open_work.days.times import View
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 EARLY = timedelta(days=8)
 """Records are found by their time. One can be this much older than its day, if a person did that day in advance."""
@@ -50,40 +53,40 @@ class StoreDays(Operations):
         offset: int = 0,
         patterns: Sequence[str] | None = None,
         zone: str = "",
+        search: str = "",
     ) -> DayTable:
         """Show for each job whose days count which of 14 days are done. Jobs that need a person come first."""
         last = _parse_day(until) if until else None
         table = _Reader(self._store, patterns)
         places = table.families.of_job(job_id, table.visible) if job_id else table.families.all(table.visible)
+        if search:
+            places = table.families.only(places, table.matching(search))
         shown = places[max(0, offset) :][: min(limit, MOST_ROWS)]
         earliest_today = datetime.fromtimestamp(table.now, UTC).date() - timedelta(days=1)
         stored = table.read([place.job_id for place in shown], (last or earliest_today) - timedelta(DAYS_SHOWN - 1))
         today = _latest_today(table.now, zone, stored.values())
         days = [((last or today) - timedelta(back)).isoformat() for back in reversed(range(DAYS_SHOWN))]
         rows = table.rows(stored, days)
-        jobs = [
-            JobDays(
-                jobId=place.job_id,
-                kind=row.stored["kind"],
-                follows=place.follows,
-                depth=place.depth,
-                olderNotDone=row.older_not_done,
-                days=list(map(row.cell, days)),
-            )
-            for place in shown
-            if (row := rows.get(place.job_id))
-        ]
+        jobs = [_job_days(place, rows[place.job_id], days) for place in shown if place.job_id in rows]
         urgent = table.index.owing | table.index.overdue
         need_attention = sum(place.job_id in urgent for place in places)
         return DayTable(days=days, today=today.isoformat(), jobs=jobs, total=len(places), needAttention=need_attention)
 
     @reads(Role.VIEWER, project=From.SCOPE)
-    def day_work(self, job_id: str, day: str, patterns: Sequence[str] | None = None) -> list[DayWork]:
-        """List the work of one cell with its runs, or say why it has none. Without such a row, the list is empty."""
+    def day_work(
+        self, job_id: str, day: str, patterns: Sequence[str] | None = None, schedule_id: str = ""
+    ) -> list[DayWork]:
+        """List the work of one cell with its runs, or say why it has none. Without such a job, the list is empty.
+
+        With `schedule_id`, it is the cell of that schedule's row, as long as the job has this row.
+        """
         first = _parse_day(day)
         table = _Reader(self._store, patterns)
         row = table.rows(table.read([job_id], first), [day], with_runs=True).get(job_id)
-        pieces = row.work_of(day) if row else []
+        if not row:
+            return []
+        by_schedule = ScheduleRows(row).work_of(day) if schedule_id else {}
+        pieces = by_schedule.get(schedule_id) or row.work_of(day)
         # The records name only the newest runs.
         with_runs = {work["workId"]: work for work in pieces if work["runs"]}
         seen = defaultdict(list)
@@ -135,6 +138,19 @@ class _Reader:
     def sees(self, job_id: str, at: str) -> bool:
         return self._names.saw(job_id, at)
 
+    def matching(self, search: str) -> list[str]:
+        """Return the caller's jobs that have each of these words in their id or title."""
+        words = search.casefold().split()
+        job_ids = list(self.visible)
+        found = []
+        for job_id, job in zip(
+            job_ids, read_jobs(self._store, job_ids, JobHash.summary_json, strict=False), strict=True
+        ):
+            title = json.loads(job.summary_json or "{}").get("title") or ""
+            if all(word in f"{job_id} {title}".casefold() for word in words):
+                found.append(job_id)
+        return found
+
     def read(self, job_ids: Sequence[str], first_day: date) -> dict[str, StoredRow]:
         """Return those of the jobs that the caller may see, and the jobs that they follow. Leaders come first."""
         chains = [[job_id, *self.families.leaders(job_id)] for job_id in job_ids if job_id in self.visible]
@@ -154,6 +170,20 @@ class _Reader:
             leader = rows.get(self.index.leaders[job_id]) if self.families.leaders(job_id) else None
             rows[job_id] = Row(job_id, row, leader, view, partial(self.sees, job_id))
         return {job_id: row for job_id, row in rows.items() if job_id in self.visible}
+
+
+def _job_days(place: Place, row: Row, days: Sequence[str]) -> JobDays:
+    job = JobDays(
+        jobId=place.job_id,
+        kind=row.stored["kind"],
+        follows=place.follows,
+        depth=place.depth,
+        olderNotDone=row.older_not_done,
+        days=list(map(row.cell, days)),
+    )
+    if schedules := ScheduleRows(row).listed(days):
+        job["schedules"] = schedules
+    return job
 
 
 def _parse_day(text: str) -> date:

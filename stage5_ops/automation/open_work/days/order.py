@@ -53,6 +53,11 @@ class Families:
                 ranked.append((rank, family))
         return [place for _, family in sorted(ranked, key=lambda pair: pair[0]) for place in family]
 
+    def only(self, places: list[Place], job_ids: Collection[str]) -> list[Place]:
+        """Return the places of these jobs, and of the jobs that they follow and may be waiting for."""
+        kept = {leader for job_id in job_ids for leader in self.leaders(job_id)}.union(job_ids)
+        return [place for place in places if place.job_id in kept]
+
     def _followers(self, visible: Collection[str]) -> dict[str, list[str]]:
         followers: dict[str, list[str]] = {}
         for job_id, leader in sorted(self._leaders.items()):

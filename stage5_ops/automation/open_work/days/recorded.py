@@ -94,6 +94,8 @@ def recorded_work(
             closed=decode_closing(records.closed) if records.is_closed and sees(records.closed["at"]) else None,
             choice=f"{job_id}/{work_id}" if records.reason else None,
         )
+        if is_seen and (schedule_id := _schedule_of(origin)):
+            work["scheduleId"] = schedule_id
         if may_be_done(records.open):
             work["maybeDone"] = True
         yield RecordedWork(day, work, is_whole_day="day" in origin)

@@ -33,11 +33,19 @@ class Day(ApiModel):
     """A day of a job, with the state of its most urgent work. `notDone` of its `count` times are open or unknown."""
 
 
+@fields_from(model.ScheduleDays)
+class ScheduleDays(ApiModel):
+    """The days of one of several schedules, with the `params` that differ. The id `*` has the work that fits none."""
+
+    days: list[Day]
+
+
 @fields_from(model.JobDays)
 class JobDays(ApiModel):
     """A job, or a schedule without one. `olderNotDone` counts its open and unknown work before the first day."""
 
     days: list[Day]
+    schedules: list[ScheduleDays] | None = None
 
 
 @fields_from(model.DayTable)

@@ -34,6 +34,7 @@ STATES: dict[DayReason, DayState] = {
 class _Start(NamedTuple):
     day: str
     planned_at: str
+    schedule_id: str
 
 
 class Row:
@@ -44,9 +45,9 @@ class Row:
     ) -> None:
         self.stored = stored
         self.columns: Columns = Columns(stored, leader.columns if leader else None)
-        self._leader = leader
+        self.leader = leader
         self._view = view
-        self._schedules = [
+        self.schedules = [
             ScheduleTimes(schedule, stored, self.columns.schedules[schedule["id"]], view)
             for schedule in stored["schedules"]
         ]
@@ -72,30 +73,48 @@ class Row:
 
     def work_of(self, day: str) -> list[DayWork]:
         """Return the work of a day, the most urgent first, or else one entry that says why it has none."""
-        if not self._work[day]:
-            return [_without_record(self._why_empty(day), count=0)]
-        pieces = sorted(self._work[day], key=_urgency)
-        if self._has_date and len(pieces) < len(self._schedules) and self._is_dropped(day):
+        return self.explained(day, self.found_work(day), self.schedules, self.leader_work(day))
+
+    def found_work(self, day: str) -> list[DayWork]:
+        """Return the work of a day in any order, without entries that only explain something."""
+        return self._work[day]
+
+    def counts_whole(self, day: str) -> bool:
+        """Return whether all scheduled times of this day with equal values do the same work."""
+        return self._has_date or day in self._whole_days
+
+    def leader_work(self, day: str) -> list[DayWork] | None:
+        """Return that day of the job that it follows: None without one, and empty if that job's days don't count."""
+        if not self.stored.get("after"):
+            return None
+        return self.leader.work_of(day) if self.leader else []
+
+    def explained(
+        self, day: str, found: Sequence[DayWork], schedules: Sequence[ScheduleTimes], of_leader: list[DayWork] | None
+    ) -> list[DayWork]:
+        """Like `work_of`, for the work `found` that these schedules and that work of its leader ask for."""
+        if not found:
+            return [without_record(self._why_empty(day, schedules, of_leader), count=0)]
+        pieces = sorted(found, key=_urgency)
+        if self._has_date and len(pieces) < len(schedules) and self._is_dropped(day):
             # The work of the other schedules may have been among the dropped records, so the day must not look done.
-            dropped = _without_record("dropped", count=0)
+            dropped = without_record("dropped", count=0)
             return [*pieces, dropped] if pieces[0]["state"] in NOT_DONE else [dropped, *pieces]
         # A job with many times a day may have lost some of the records of this one.
         is_partial = not self._has_date and self._is_dropped(day)
-        return [*pieces, _without_record("dropped", count=0)] if is_partial else pieces
+        return [*pieces, without_record("dropped", count=0)] if is_partial else pieces
+
+    def waiting_work(self, day: str, found: Sequence[DayWork], of_leader: Sequence[DayWork]) -> list[DayWork]:
+        """Return an entry for the work beyond `found` that has not started, because that of its leader is not done."""
+        if not self._follows_successes or self._is_before_job(day):
+            return []
+        waited_for = [work for work in of_leader if work["state"] in NOT_DONE]
+        missing = sum(work["count"] for work in of_leader) - sum(work["count"] for work in found)
+        count = min(missing, _count_not_done(waited_for))
+        return [without_record("leader", count) | {"state": waited_for[0]["state"]}] if count > 0 else []
 
     def cell(self, day: str) -> Day:
-        pieces = self.work_of(day)
-        cell = Day(
-            day=day,
-            state=pieces[0]["state"],
-            reason=pieces[0]["reason"],
-            count=sum(work["count"] for work in pieces),
-            notDone=_count_not_done(pieces),
-            repairable=any(work["choice"] for work in pieces),
-        )
-        if any(work.get("maybeDone") for work in pieces):
-            cell["maybeDone"] = True
-        return cell
+        return cell_of(day, self.work_of(day))
 
     @property
     def _follows_successes(self) -> bool:
@@ -113,12 +132,11 @@ class Row:
         for due in self.stored["dueStarts"]:
             if start := self._start_of(due["ended"]):
                 reason: DayReason = "not-started" if due["isStuck"] else "waiting"
-                self._work[start.day].append(
-                    _planned("unknown" if self._view.on_hold else reason, start.planned_at, {})
-                )
-        for schedule in self._schedules:
+                reason = "unknown" if self._view.on_hold else reason
+                self._work[start.day].append(_planned(reason, start.planned_at, {}, start.schedule_id))
+        for schedule in self.schedules:
             for day, times, reason in schedule.unstarted():
-                self._add_times(day, schedule.columns, times, reason)
+                self._add_times(day, schedule.schedule_id, schedule.columns, times, reason)
 
     def _add_gap(self, gap: Gap) -> None:
         basis = gap.basis
@@ -130,7 +148,7 @@ class Row:
         for day, times in days:
             if times:
                 self.noted_days.add(day)
-                self._add_times(day, columns, times, gap.reason)
+                self._add_times(day, gap.schedule, columns, times, gap.reason)
 
     def _add_noted_times(self, note: dict[str, Any], reason: Reason) -> None:
         schedule = next((stored for stored in self.stored["schedules"] if stored["id"] == note["schedule"]), None)
@@ -148,18 +166,20 @@ class Row:
         # A single time may have waited since an earlier timetable.
         self._add_gap(Gap(note["schedule"], basis, first, last, reason, is_exact=first == last))
 
-    def _add_times(self, day: str, columns: ScheduleColumns, times: Sequence[int], reason: DayReason) -> None:
+    def _add_times(
+        self, day: str, schedule_id: str, columns: ScheduleColumns, times: Sequence[int], reason: DayReason
+    ) -> None:
         """Add one entry for those times of a day that have no record."""
         if not times:
             return
         params = columns.params_at(times[0])
         # For example, a person may have done the work.
-        alike = [work for work in self._work[day] if _are_alike(params, work["params"])]
+        alike = [work for work in self._work[day] if are_alike(params, work["params"])]
         if alike and (columns.has_date or day in self._whole_days):
             return
         recorded = {to_seconds(work["plannedAt"]) for work in alike if work["plannedAt"]}
         if owed := [time for time in times if time not in recorded]:
-            self._work[day].append(_planned(reason, from_seconds(owed[0]), params) | {"count": len(owed)})
+            self._work[day].append(_planned(reason, from_seconds(owed[0]), params, schedule_id) | {"count": len(owed)})
 
     def _add_noted_start(self, note: dict[str, Any], reason: DayReason) -> None:
         start = self._start_of(note["ended"])
@@ -167,8 +187,8 @@ class Row:
             return
         params = json.loads(note.get("params") or "{}")
         others = [work for work in self._work[start.day] if work["plannedAt"] == start.planned_at or self._has_date]
-        if not any(_are_alike(params, work["params"]) for work in others):
-            self._work[start.day].append(_planned(reason, start.planned_at, params))
+        if not any(are_alike(params, work["params"]) for work in others):
+            self._work[start.day].append(_planned(reason, start.planned_at, params, start.schedule_id))
 
     def _start_of(self, ended_json: str) -> _Start | None:
         """Return the start of a follower, given the end of the run that it follows; None if it does no day."""
@@ -178,39 +198,35 @@ class Row:
         starter, _, name = ended["startedBy"].partition(":")
         planned_at = ended.get("planned") or ended["at"]
         schedule_id = name if starter == "schedule" else None
-        day = (self._leader or self).columns.day_of(json.loads(ended["params"]), planned_at, schedule_id)
-        return _Start(day, planned_at)
+        day = (self.leader or self).columns.day_of(json.loads(ended["params"]), planned_at, schedule_id)
+        return _Start(day, planned_at, schedule_id or "")
 
     def _add_waiting(self, day: str, leader: "Row") -> None:
         """Add the work that has not started, because the job that it follows has not done the day."""
         of_leader = leader.work_of(day)
-        waited_for = [work for work in of_leader if work["state"] in NOT_DONE]
         if self._is_before_job(day):
             return
-        if not waited_for:
+        if any(work["state"] in NOT_DONE for work in of_leader):
+            self._work[day] += self.waiting_work(day, self._work[day], of_leader)
+        elif day in leader.noted_days and of_leader[0]["state"] != "running" and not self._work[day]:
             # A person has done a day that a pause has left out. The follower's day is recorded when the pause ends.
-            if day in leader.noted_days and of_leader[0]["state"] != "running" and not self._work[day]:
-                self._work[day].append(_without_record("not-started"))
-            return
-        missing = sum(work["count"] for work in of_leader) - sum(work["count"] for work in self._work[day])
-        if (count := min(missing, _count_not_done(waited_for))) > 0:
-            self._work[day].append(_without_record("leader", count) | {"state": waited_for[0]["state"]})
+            self._work[day].append(without_record("not-started"))
 
-    def _why_empty(self, day: str) -> DayReason:
+    def _why_empty(self, day: str, schedules: Sequence[ScheduleTimes], of_leader: list[DayWork] | None) -> DayReason:
         if self._is_before_job(day):
             return "before-job"
         if self._is_dropped(day):
             return "dropped"
-        reasons = {schedule.why_empty(day) for schedule in self._schedules}
-        if self.stored.get("after"):
-            reasons.add(self._why_not_followed(day))
+        reasons = {schedule.why_empty(day) for schedule in schedules}
+        if of_leader is not None:
+            reasons.add(self._why_not_followed(of_leader))
         # Without a schedule or a leader, the days of a job may be owed by the workflows that have it as a step.
         return next((reason for reason in STATES if reason in reasons), "no-time" if reasons else "not-recorded")
 
-    def _why_not_followed(self, day: str) -> DayReason:
-        if not self._leader:
+    def _why_not_followed(self, of_leader: Sequence[DayWork]) -> DayReason:
+        if not of_leader:
             return "not-recorded"
-        first = self._leader.work_of(day)[0]
+        first = min(of_leader, key=_urgency)
         if first["state"] == "running":
             return "later"
         if first["state"] == "not-due" and first["reason"]:
@@ -220,10 +236,10 @@ class Row:
 
     def period_of(self, day: str) -> tuple[float, float]:
         """Return from when until when the runs of a day are planned."""
-        periods = [schedule.columns.period_of(day) for schedule in self._schedules]
+        periods = [schedule.columns.period_of(day) for schedule in self.schedules]
         if periods:
             return min(start for start, _ in periods), max(end for _, end in periods)
-        return self._leader.period_of(day) if self._leader else ScheduleColumns(self.stored, {}, "UTC").period_of(day)
+        return self.leader.period_of(day) if self.leader else ScheduleColumns(self.stored, {}, "UTC").period_of(day)
 
     def _is_before_job(self, day: str) -> bool:
         return self.period_of(day)[1] <= to_seconds(self.stored["createdAt"])
@@ -233,19 +249,35 @@ class Row:
         return dropped_until > 0 and self.period_of(day)[0] <= dropped_until
 
 
+def cell_of(day: str, pieces: Sequence[DayWork]) -> Day:
+    """Return the cell for some work, of which the most urgent comes first."""
+    cell = Day(
+        day=day,
+        state=pieces[0]["state"],
+        reason=pieces[0]["reason"],
+        count=sum(work["count"] for work in pieces),
+        notDone=_count_not_done(pieces),
+        repairable=any(work["choice"] for work in pieces),
+    )
+    if any(work.get("maybeDone") for work in pieces):
+        cell["maybeDone"] = True
+    return cell
+
+
 def _urgency(work: DayWork) -> tuple[int, str, str]:
     return URGENCY[work["state"]], work["plannedAt"] or "", work["reason"] or ""
 
 
-def _without_record(reason: DayReason, count: int = 1) -> DayWork:
+def without_record(reason: DayReason, count: int = 1) -> DayWork:
+    """Return an entry for work that has no record, or with the count 0 one that only explains a day."""
     state = STATES.get(reason, "open")
     return DayWork(
         workId="", state=state, count=count, params={}, plannedAt=None, reason=reason, runs=[], closed=None, choice=None
     )
 
 
-def _planned(reason: DayReason, planned_at: str, params: Params) -> DayWork:
-    work = _without_record(reason) | {"params": dict(params), "plannedAt": planned_at}
+def _planned(reason: DayReason, planned_at: str, params: Params, schedule_id: str) -> DayWork:
+    work = without_record(reason) | {"params": dict(params), "plannedAt": planned_at, "scheduleId": schedule_id}
     if reason == "schedule-paused":
         # Only the times that are still to come in such a pause are not due.
         work["state"] = "open"
@@ -257,11 +289,12 @@ def _count_not_done(pieces: Sequence[DayWork]) -> int:
     return sum(1 if work["workId"] else work["count"] for work in pieces if work["state"] in NOT_DONE)
 
 
-def _are_alike(one: Params, other: Params) -> bool:
+def are_alike(one: Params, other: Params) -> bool:
     """Parameters that only one of them has were added or removed meanwhile, which does not change the work."""
-    return all(_comparable(one[name]) == _comparable(other[name]) for name in one.keys() & other.keys())
+    return all(comparable(one[name]) == comparable(other[name]) for name in one.keys() & other.keys())
 
 
-def _comparable(value: object) -> object:
+def comparable(value: object) -> object:
+    """Return a form of a parameter's value that is equal whether or not it has passed through Lua."""
     # Lua keeps 14 digits of a number.
     return f"{value:.14g}" if isinstance(value, int | float) else value or None

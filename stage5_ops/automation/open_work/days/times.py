@@ -52,6 +52,7 @@ class ScheduleTimes:
     """One schedule of a row."""
 
     def __init__(self, stored: StoredTimes, row: StoredRow, columns: ScheduleColumns, view: View) -> None:
+        self.schedule_id = stored["id"]
         self.columns = columns
         self._stored = stored
         self._row = row
