@@ -13,26 +13,25 @@ from common.text.timestamps import to_seconds
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.approvals.operations import StoreApprovals
 from stage5_ops.automation.approvals.pages import SHOWN
-from stage5_ops.automation.jobs.console.job_list import find_jobs, list_jobs
+from stage5_ops.automation.jobs.console.job_list import failed_jobs, list_jobs
 from stage5_ops.automation.jobs.console.operations import StoreJobYear
-from stage5_ops.automation.open_work.console.operations import FailedJob, OpenCauses, StoreWorkPages
+from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.open_work.days.console.pages import first_rows
 from stage5_ops.automation.pause_records.documents import Pause
 from stage5_ops.automation.pauses.console.pages import pauses_of
-from stage5_ops.automation.repairs.pages import recent_repairs
+from stage5_ops.automation.repairs.documents import RepairSummary
+from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.console.caching_service import stale
 from stage5_ops.console.page_request import PageRequest, PageRoute, redirect_to
-from stage5_ops.history.runs.causes import by_cause, cause_key
 from stage5_ops.history.runs.day import ROWS, Day
 from stage5_ops.history.runs.operations import StoreRuns
-from stage5_ops.history.runs.recent import Failure
 from stage5_ops.system.pages.agenda import Agenda, agenda_of
+from stage5_ops.system.pages.faults import CAUSES_SHOWN, find_faults
 
 _OF_THE_LIST = {"name", "search", "failing", "cursor"}
 """The list of jobs was at this address, and its links still work."""
 HOUR, HOURS = 3600, 49
 """The timeline spans the present hour, and 24 on each side. console.css has as many columns."""
-CAUSES_SHOWN = 12
 NARROWEST = 0.6
 """The least width of a bar, in percent."""
 OLD_PAUSE = 7 * 24 * HOUR
@@ -81,28 +80,24 @@ def overview(visit: PageRequest) -> Response:
     if not (page.isdecimal() and len(page) < 7 and int(page)):
         raise Problem(BAD_REQUEST, "page must be a number from 1")
     seen = visit.overview() if visit.may("viewer") else None
+    # The calls of a page share a time limit, so the one for the headline comes early.
+    missing = missing_runs(visit)
     approvals = _approvals(visit)
     day = _day(visit, int(page))
-    owed = _open_work(visit)
-    open_jobs = {job["jobId"]: job for jobs in owed["groups"].values() for job in jobs} if owed else {}
-    failures = day["failures"] if day else []
-    others = [failure for failure in failures if not _is_listed(failure, open_jobs.get(failure["owner"]))]
+    failing = failed_jobs(visit, 2 * CAUSES_SHOWN)
     response = visit.page(
         "overview.html",
         live=True,
         seen=seen,
         day=day,
-        owed=owed,
+        missing=missing,
         table=first_rows(visit),
-        open_jobs=open_jobs,
-        open_runs=sum(failure["runs"] for failure in failures) - sum(failure["runs"] for failure in others),
-        causes=by_cause(others)[:CAUSES_SHOWN],
-        failing=find_jobs(visit, "", "", failing=True, limit=2 * CAUSES_SHOWN)[0],
+        failing=failing,
+        faults=find_faults(visit, missing or {}, day, failing),
         agenda=_agenda(visit),
         usual_seconds=_usual_seconds(visit, day),
-        repairs=recent_repairs(visit),
+        repairs=_running_repairs(visit),
         old_pauses=_old_pauses(visit),
-        cause_key=cause_key,
         approvals=approvals,
         page=int(page),
         page_size=ROWS,
@@ -121,19 +116,12 @@ def _day(visit: PageRequest, page: int) -> Day | None:
     return None
 
 
-def _open_work(visit: PageRequest) -> OpenCauses | None:
-    # Without it, the page says that the state is not fully known.
+def _running_repairs(visit: PageRequest) -> list[RepairSummary]:
+    # The rest of the page is useful without them.
     with suppress(DtsError):
-        return StoreWorkPages.on(visit.context.service).open_causes()
-    return None
-
-
-def _is_listed(failure: Failure, job: FailedJob | None) -> bool:
-    """Return whether the job's row of open work stands for a failure. A later one with another error keeps its row."""
-    if job is None or job["kind"] != failure["kind"] or not any(work["failures"] for work in job["work"]):
-        return False
-    is_later = job["count"] == len(job["work"]) and all(failure["at"] > work["failedAt"] for work in job["work"])
-    return failure["recovered"] or not is_later or cause_key(failure) == cause_key(job["cause"])
+        found = StoreRepairs.on(visit.context.service).repairs() if visit.may("viewer") else []
+        return [repair for repair in found if repair["state"] == "running"]
+    return []
 
 
 def _old_pauses(visit: PageRequest) -> list[Pause]:

@@ -1,10 +1,11 @@
 """The pages of projects: the list, and each project with its machines, tokens, quotas and receiver. Internal."""
 
 import re
+from contextlib import suppress
 
 from flask import Response, request
 
-from common.domain.errors import InvalidProject
+from common.domain.errors import DtsError, InvalidProject
 from common.domain.rights import Role
 from common.features.notifications.receivers import list_receivers
 from common.features.notifications.urls import hide_url
@@ -13,6 +14,7 @@ from common.service.tasks import TaskService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.members import members
+from stage5_ops.automation.open_work.console.pages import missing_runs_in
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.system.projects.operations import ProjectShown, StoreProjects
 
@@ -25,7 +27,8 @@ def list_projects(visit: PageRequest) -> Response:
     if len(projects) == 1 and visit.rights.limited:
         return redirect_to(f"/projects/{projects[0]['projectId']}")
     counts = {project["projectId"]: _service(visit, project["projectId"]).counts() for project in projects}
-    return visit.page("projects.html", projects=projects, counts=counts)
+    missing = {project_id: _missing(visit, project_id) for project_id in counts}
+    return visit.page("projects.html", projects=projects, counts=counts, missing=missing)
 
 
 def show_project(visit: PageRequest, wrong: str = "") -> Response:
@@ -40,6 +43,7 @@ def show_project(visit: PageRequest, wrong: str = "") -> Response:
         422 if wrong else 200,
         project=project,
         counts=service.counts(),
+        missing=_missing(visit, project_id),
         agents=service.agents(),
         members=members(service, project_id, visit.console.access) if is_admin else None,
         wrong=wrong,
@@ -66,6 +70,13 @@ def receivers_of(visit: PageRequest, project: ProjectShown) -> list[str]:
     """Return the addresses of a project's receivers. Viewers don't see the parts that may be secret."""
     urls = [receiver["url"] for receiver in list_receivers(project["notify"])]
     return urls if visit.may(Role.OPERATOR, project["projectId"]) else list(map(hide_url, urls))
+
+
+def _missing(visit: PageRequest, project: str) -> int:
+    """Return how many runs are missing in a project. A page is useful without it."""
+    with suppress(DtsError):
+        return sum(missing_runs_in(_service(visit, project)).values())
+    return 0
 
 
 def _service(visit: PageRequest, project: str) -> TaskService:

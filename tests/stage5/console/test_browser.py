@@ -50,7 +50,7 @@ def test_changes_are_shown_without_reloading(page: Page, backend: ConsoleBackend
     backend.submit("t", name="fresh-one")
     page.shows("#count-PENDING", "1")
     backend.ends(backend.run("t"), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
-    page.shows("#count-FAILED", "1")
+    page.shows("h1", "1 run failed")
     page.shows("main", "fresh-one")
     assert page.run("return window.stays")
 

@@ -166,4 +166,4 @@ def test_a_server_that_does_not_report_what_runs_is_not_called_idle(
     monkeypatch.setattr(day.DayReader, "read", lambda *_: older)
     page = browser.get("/").text
     assert "release #1 · Running" in card(page, "timeline")
-    assert "No task is running" not in page
+    assert not card(page, "running")

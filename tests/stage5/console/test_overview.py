@@ -121,9 +121,9 @@ def test_a_failed_backup_is_shown_beside_a_job_that_fails_all_the_time(
         backend.ends(backend.run(backend.submit(f"poll-{number}", name="poll")), failed(7, "no route to host"))
     page = browser.get("/").text
     assert re.search("poll on agent-1 30 times .* no route to host exit code 7", card(page, "failures"))
-    assert re.search("backup-database .* on agent-1 gzip: stdout: No space left", card(page, "open-work"))
-    assert re.search("nightly-etl .* extract on agent-1 .*exit code 2", card(page, "open-work"))
-    assert 'id="count-FAILED">32<' in page
+    assert re.search("backup-database 1 missing on agent-1 .* gzip: stdout: No space left", card(page, "failures"))
+    assert re.search("nightly-etl .* extract on agent-1 .*exit code 2", card(page, "failures"))
+    assert "<h1>2 runs are missing in 2 jobs<" in page
     assert "backup-files · Success" in card(page, "timeline")
     assert "clean-tmp" not in page
 
@@ -136,12 +136,26 @@ def test_what_failed_last_is_shown_after_its_failure_is_a_day_old(browser: Brows
     for task_id in backend.redis.zrange(index, 0, -1):
         backend.redis.zincrby(index, -25 * 3_600_000, str(task_id))
     page = browser.get("/").text
-    assert "Something needs attention" in page
-    assert not card(page, "failures")
-    assert "backup-database" in card(page, "open-work")
-    assert "backup-database" not in card(page, "failing")
-    assert "prices Failed" in card(page, "failing")
-    assert "backup-files" not in card(page, "failing")
+    assert 'Other failing jobs <b id="count-failing">1<' in page
+    assert card(page, "failures").count("backup-database") == 1
+    assert re.search("prices Failed .* HTTP 503", card(page, "failures"))
+    assert "backup-files" not in card(page, "failures")
+
+
+def test_the_headline_names_failures_that_leave_no_run_missing(
+    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
+    backend.ends(backend.run(backend.submit("once")), failed(1, "no"))
+    page = browser.get("/").text
+    assert "<h1>1 run failed in the last 24 hours<" in page
+    assert not re.search('id="count-[^"]*">0<', page)
+    fail_a_release(backend)
+    assert "<h1>1 job is failing<" in browser.get("/").text
+    fail_a_release(backend, "hotfix")
+    page = browser.get("/").text
+    assert "<h1>2 jobs are failing<" in page
+    assert "/repairs/new" not in page
 
 
 def test_the_timeline_has_pages_and_later_runs_hide_no_failure(

@@ -88,12 +88,12 @@ def rows(page: str) -> dict[str, str]:
 def test_the_list_shows_the_last_result_and_the_command(browser: Browser, backend: ConsoleBackend) -> None:
     add_sample_schedules(backend)
     listed = rows(browser.get("/schedules").text)
-    assert "Failed" in listed["backup-database"]
+    assert "1 missing" in listed["backup-database"]
     assert "pg_dump shop | gzip > /backup/" in listed["backup-database"]
     assert "Success" in listed["backup-files"]
     assert "restic backup /srv/uploads --tag 'every night'" in listed["backup-files"]
     assert "Not run yet" in listed["clean-tmp"]
-    assert "Failed" in listed["nightly-etl"]
+    assert "1 missing" in listed["nightly-etl"]
     assert "Workflow: extract, load" in listed["nightly-etl"]
 
 

@@ -14,6 +14,7 @@ from stage5_ops.automation.jobs.console.job import MARKS, show_job
 from stage5_ops.automation.jobs.console.list_order import BY_NEXT_RUN
 from stage5_ops.automation.jobs.console.listing import Listing, StoreJobListing
 from stage5_ops.automation.jobs.console.lookup import jobs_of
+from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.base.runs import Run
 from stage5_ops.console.caching_service import reset_deadline, stale
 from stage5_ops.console.page_request import PageRequest
@@ -65,9 +66,16 @@ def list_jobs(visit: PageRequest) -> Response:
     )
 
 
-def find_jobs(visit: PageRequest, cursor: str, search: str, failing: bool, limit: int) -> tuple[Listing, bool]:
-    """Return a page, and whether it is incomplete because the task-managers have an earlier version."""
-    return _find(visit, _Query(limit, cursor, search, "failing" if failing else ""))
+def failed_jobs(visit: PageRequest, limit: int) -> Listing:
+    """Return the first of the failing jobs that have no missing runs. The answer always has `failed`."""
+    page, _ = _find(visit, _Query(limit, "", "", "failed"))
+    if "failed" in page:
+        return page
+    # Task-managers of an earlier version have ignored that filter.
+    page, _ = _find(visit, _Query(LISTED, "", "", "failing"))
+    missing = missing_runs(visit) or {}
+    rows = [row for row in page["jobs"] if (row.get("job") or row.get("jobId") or row.get("scheduleId")) not in missing]
+    return {**page, "jobs": rows[:limit], "failed": len(rows)}
 
 
 def all_matches(visit: PageRequest, search: str, only: str) -> list[str]:

@@ -23,6 +23,7 @@ from stage5_ops.automation.jobs.documents import BriefJobDocument
 from stage5_ops.automation.jobs.operations import brief_documents
 from stage5_ops.automation.jobs.search import DefinitionTexts, UrlProjects, matching_jobs, matching_line, missing_words
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
+from stage5_ops.automation.open_work.missing import count_missing
 from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.base.machines import Placement, machines_of, placements_of
@@ -92,13 +93,19 @@ class ScheduleRow(InProject, TypedDict):
     hasOwnPause: NotRequired[bool]
 
 
+ListedRow = JobRow | ScheduleRow | BriefJobDocument
+
+
 class Listing(TypedDict):
     """Like JobList, with schedules between the jobs. Runners get only the rows of a JobList."""
 
-    jobs: Sequence[JobRow | ScheduleRow | BriefJobDocument]
+    jobs: Sequence[ListedRow]
     cursor: str
     total: int
     failing: int
+    """How many rows have missing runs or are failing."""
+    failed: NotRequired[int]
+    """How many of those have no missing runs. Task-managers of an earlier version don't send it."""
     paused: int
     pausedSchedules: NotRequired[int]
     """How many of the paused rows have a schedule with a pause of its own."""
@@ -120,7 +127,8 @@ class StoreJobListing(Operations):
     ) -> Listing:
         """Like `jobs`, with the schedules that are not part of a job between them, for the console.
 
-        `only` can be "failing" or "paused". Rows are sorted by title or id; if `sort` is "next", by their next run.
+        `only` can be "failing", "failed" or "paused"; see Listing.
+        Rows are sorted by title or id; if `sort` is "next", by their next run.
         With `patterns`, it lists only the matching jobs, and no schedules. Without them, `search` covers definitions.
         """
         words = search.casefold().split()
@@ -130,8 +138,12 @@ class StoreJobListing(Operations):
             entries += self._schedule_entries(words, texts)
         now = self._store.now()
         paused = PauseStore(self._store, scope()).paused_jobs()
+        missing = count_missing(self._store, patterns)
+        # The row of a job with missing runs stands for the failures of its separate schedules.
+        failed = [entry for entry in entries if entry.is_failing and entry.owner not in missing]
         groups = {
-            "failing": [entry for entry in entries if entry.is_failing],
+            "failing": failed + [entry for entry in entries if entry.id == entry.owner and entry.id in missing],
+            "failed": failed,
             "paused": [entry for entry in entries if entry.owner in paused or has_own_pause(entry.schedule, now)],
         }
         by_position = {entry.position(sort, paused=entry.owner in paused): entry for entry in groups.get(only, entries)}
@@ -141,6 +153,7 @@ class StoreJobListing(Operations):
             "cursor": rest[limit - 1] if len(rest) > limit else "",
             "total": len(entries),
             "failing": len(groups["failing"]),
+            "failed": len(failed),
             "paused": len(groups["paused"]),
             "pausedSchedules": sum(has_own_pause(entry.schedule, now) for entry in groups["paused"]),
         }

@@ -6,6 +6,7 @@ import re
 import pytest
 from redis import Redis
 
+from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.automation.jobs.console.sample_jobs import start
@@ -116,28 +117,26 @@ def test_an_undone_day_needs_attention_until_it_is_closed(nights: Nights, browse
     nights.skip_to("pay", int(nights.store.now()) + 60)
     nights.service.pause_schedule("pay", "ann")
     page = browser.get("/").text
-    assert "Something needs attention" in page
-    assert f">{MONDAY}</a>" in page
+    assert "<h1>1 run is missing<" in page
     assert "Recovered" not in page
     work_id = nights.open()[0]["workId"]
     assert "Write a note" in browser.post("/jobs/pay/close", work=work_id, note=" ").text
     assert "Select the work" in browser.post("/jobs/pay/close", note="paid").text
     page = browser.followed(browser.post("/jobs/pay/close", work=work_id, note="<b>by cheque")).text
-    assert "Something needs attention" not in page
+    assert "is missing<" not in page
     assert "&lt;b&gt;by cheque" in browser.post(f"/tasks/{monday}/retry").text
     assert nights.ready() == []
 
 
-def test_the_button_of_a_cause_repairs_only_its_jobs(nights: Nights, browser: Browser) -> None:
+def test_the_address_of_a_cause_repairs_only_its_jobs(nights: Nights, browser: Browser) -> None:
     nights.nightly("other")
     other = nights.fail("other", MONDAY)
     runs = []
     for job_id, day in (("pay", MONDAY), ("sync", TUESDAY), ("pay", WEDNESDAY)):
         runs.append(nights.fire(job_id, day))
         nights.backend.ends(nights.backend.run(runs[-1]), failed(2, "Error: db1 is down"))
-    page = browser.get("/").text
-    assert not re.search('id="(failures|failing)"', page)
-    (link,) = re.findall(r'href="([^"]+)">Retry these 3<', page)
+    cause = next(iter(StoreWorkPages.on(nights.service).open_causes()["groups"]))
+    link = f"/repairs/new?cause={cause}"
     assert repair(nights, browser, browser.get(link).text) == runs
     assert "No open work has this error" in browser.followed(browser.get(link)).text
     nights.finish(nights.run("sync"))
@@ -202,9 +201,9 @@ def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: B
 
 def test_a_job_whose_work_is_closed_is_not_failing(nights: Nights, browser: Browser) -> None:
     nights.fail("pay", MONDAY)
-    assert 'id="count-failing">1<' in browser.get("/").text
+    assert 'data-key="pay"' in browser.get("/jobs?failing=1").text
     OpenWorkStore(nights.store).close("pay", None, "paid at the bank", "ann")
-    assert 'id="count-failing">0<' in browser.get("/").text
+    assert 'data-key="pay"' not in browser.get("/jobs?failing=1").text
 
 
 def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: ConsoleApp, tokens: Tokens) -> None:
@@ -213,7 +212,7 @@ def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: Co
     viewer.log_in(tokens.viewer)
     for path in ("/", "/jobs/pay", f"/tasks/{run}"):
         page = viewer.get(path).text
-        assert "Open work" in page
+        assert re.search("Open work|1 run is missing|1 missing", page)
         assert not re.search("/repairs/new|/close", page)
 
 
@@ -225,11 +224,11 @@ def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Ni
         (pause,) = nights.pauses.pauses()["pauses"]
         resumed = browser.post(f"/pauses/{pause['pauseId']}/resume", all="yes")
         assert f"day={TUESDAY}" in browser.followed(resumed).text
-    for path in ("/", "/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
+    for path in ("/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
         assert "due during a pause</small>" in browser.get(path).text
-    for path in ("/", "/jobs/report"):
+    for path in ("/jobs/report",):
         assert "(ann: upgrade)" in browser.get(path).text
-    assert 'href="/#open-work"' in browser.get(f"/pauses/{pause['pauseId']}").text
+    assert 'href="/repairs/new?cause=paused"' in browser.get(f"/pauses/{pause['pauseId']}").text
 
     browser.post("/repairs/decline", **hidden(browser.get("/repairs/new").text))
 
@@ -245,7 +244,7 @@ def test_pages_show_the_kind_of_a_job_and_its_undone_days(nights: Nights, browse
     browser.post(f"/tasks/{nights.fire('pay', WEDNESDAY)}/cancel", note="holiday")
 
     assert nights.undone() == [f"pay {MONDAY} missed", f"pay {TUESDAY} cancelled"]
-    for path in ("/", "/jobs/pay", "/jobs/pay/close"):
+    for path in ("/jobs/pay", "/jobs/pay/close"):
         assert {"missed", "cancelled"} <= set(re.findall("<small>(.*?)</small>", browser.get(path).text))
     assert "To change that, write <code>repair: last</code>" in browser.get("/jobs/pay").text
 

@@ -256,7 +256,7 @@ def test_failures_come_before_pauses(browser: Browser, backend: ConsoleBackend) 
     play(backend, "backup", "-+")
     browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
     page = browser.get("/").text
-    assert "<h1>Some runs failed" in page
+    assert "<h1>1 run failed" in page
     assert page.index('id="failures"') < page.index('id="pauses"')
 
 
@@ -273,7 +273,7 @@ def test_old_pauses_share_a_line_and_leave_the_headline(browser: Browser, monkey
     assert "<h1>Some jobs are paused" in browser.get("/").text
 
 
-def test_a_cause_is_repaired_also_for_jobs_that_the_start_page_does_not_list(
+def test_the_headline_also_counts_jobs_whose_errors_are_not_read(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("stage5_ops.automation.open_work.console.operations.JOBS_READ", 2)
@@ -282,6 +282,4 @@ def test_a_cause_is_repaired_also_for_jobs_that_the_start_page_does_not_list(
         put(backend, job_id, PLAIN | dated)
         backend.ends(backend.run(run_for(backend, job_id, "2026-01-01")), failed(1, "no database"))
     page = browser.get("/").text
-    assert "2+ jobs" in page
-    (path,) = re.findall(r"/repairs/new\?cause=\w+", page)
-    assert "Will run: 3" in browser.get(path).text
+    assert "<h1>3 runs are missing in 3 jobs<" in page

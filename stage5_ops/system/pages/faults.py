@@ -1,0 +1,97 @@
+"""What the start page lists beside the table of days: each job that has a fault and no row there, once. Internal."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from common.domain.errors import DtsError, Rejected
+from common.domain.status import Status
+from common.features.queries.answers import TaskDocument
+from common.service.tasks import TaskService
+from stage5_ops.automation.jobs.console.listing import ListedRow, Listing
+from stage5_ops.automation.open_work.console.operations import FailedJob, OpenCauses, StoreWorkPages
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.console.page_request import PageRequest
+from stage5_ops.history.runs.causes import by_cause, cause_key
+from stage5_ops.history.runs.day import Day
+from stage5_ops.history.runs.operations import StoreRuns
+from stage5_ops.history.runs.recent import Failure
+
+CAUSES_SHOWN = 12
+
+
+@dataclass(frozen=True, slots=True)
+class Faults:
+    """The rows of the list. Those with the same cause form a group, under the key of that cause."""
+
+    missing: Mapping[str, list[FailedJob]]
+    """Jobs with missing runs."""
+    failures: Mapping[str, list[Failure]]
+    """The failures of the last 24 hours in jobs without missing runs, and outside of jobs."""
+    failing: list[ListedRow]
+    """The other failing jobs: their failure is older, or they can't start."""
+    errors: Mapping[str, TaskDocument | None]
+    """For those of `failing` whose last run has failed: its failed task, by the id of the job or schedule."""
+    more_jobs: int
+    more_runs: int
+    """How many jobs, and how many failed runs, the list has no room for."""
+
+    def __bool__(self) -> bool:
+        return bool(self.missing or self.failures or self.failing)
+
+
+def find_faults(visit: PageRequest, missing: Mapping[str, int], day: Day | None, failed: Listing) -> Faults:
+    """Return the list. `missing` counts the missing runs by job, and `failed` has the other failing jobs."""
+    causes = _causes_without_days(visit) if missing else OpenCauses(groups={}, total=0)
+    groups = dict(list(causes["groups"].items())[:CAUSES_SHOWN])
+    failures = day["failures"] if day else []
+    covered = [failure for failure in failures if failure["kind"] != "name" and failure["owner"] in missing]
+    others = by_cause([failure for failure in failures if failure not in covered])[:CAUSES_SHOWN]
+    shown = [failure for group in others for failure in group]
+    listed = {failure["owner"] for failure in shown if not failure["recovered"]}
+    failing = [row for row in failed["jobs"] if not _is_among(row, listed)]
+    unread = failed["failed"] - len(failed["jobs"]) if failing else 0
+    failed_runs = (day and day["failedRuns"]) or 0
+    return Faults(
+        missing=groups,
+        failures={cause_key(group[0]): group for group in others},
+        failing=failing[:CAUSES_SHOWN],
+        errors=_failed_tasks(visit, failing[:CAUSES_SHOWN]),
+        more_jobs=causes["total"] - sum(map(len, groups.values())) + len(failing[CAUSES_SHOWN:]) + unread,
+        more_runs=max(0, failed_runs - sum(failure["runs"] for failure in (*covered, *shown))),
+    )
+
+
+def _is_among(row: ListedRow, owners: set[str]) -> bool:
+    """Return whether a job or schedule is one of these. The failures of a job's schedule are those of the job."""
+    is_owner = (row.get("jobId") or row.get("scheduleId")) in owners
+    return is_owner or (row.get("job") in owners and not row.get("trouble"))
+
+
+def _failed_tasks(visit: PageRequest, rows: Sequence[ListedRow]) -> dict[str, TaskDocument | None]:
+    service = visit.context.service
+    tasks = {}
+    # A row is useful without its error.
+    with suppress(DtsError):
+        for row in rows:
+            run = next((run for run in map(Run.of, row["runs"]) if run.finished_at), None)
+            if run and run.status is Status.FAILED and (task_id := _failed_task_id(service, run.ref)):
+                tasks[str(row.get("jobId") or row.get("scheduleId"))] = service.document(task_id)
+    return tasks
+
+
+def _failed_task_id(service: TaskService, run: RunRef) -> str | None:
+    if run.kind == "task":
+        return run.id
+    summaries = StoreRuns.on(service).workflow_summaries([run.id])
+    return summaries[0].get("failedTask") if summaries else None
+
+
+def _causes_without_days(visit: PageRequest) -> OpenCauses:
+    pages = StoreWorkPages.on(visit.context.service)
+    with suppress(DtsError):
+        with suppress(Rejected):
+            return pages.causes_without_days()
+        # Task-managers of an earlier version also list the jobs of the table.
+        return pages.open_causes()
+    return OpenCauses(groups={}, total=0)
