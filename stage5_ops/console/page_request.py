@@ -1,12 +1,15 @@
 """The objects that page handlers use: the console, and one visit to a page."""
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Literal, get_args
+from urllib.parse import urlsplit
 
 from flask import Response, request
 from jinja2 import Environment
+from markupsafe import escape
 
 from common.domain.errors import DtsError
 from common.domain.rights import EVERYWHERE, Grant, Rights
@@ -166,7 +169,11 @@ class PageRequest:
         shown |= {"stuck_jobs": why_stuck(problems, "jobs"), "stuck_schedules": why_stuck(problems, "schedules")}
         shown["update"] = LIVE in request.headers
         self.shareable = LIVE in request.headers and bool(values.get("live"))
+        shown["here"] = page_address
         text = self.console.pages.get_template(template).render(shown | values)
+        if request.method == "POST":
+            # console.js puts this address into the browser's history, in place of the POST.
+            text = text.replace("<head>", f'<head><link rel="canonical" href="{escape(page_address())}">', 1)
         return Response(text.encode(errors="replace"), status, content_type="text/html; charset=utf-8")
 
     def overview(self) -> FullOverview:
@@ -213,6 +220,19 @@ class PageRequest:
         """Redirect to another page, which shows the messages."""
         self.next_messages += messages
         return redirect_to(where)
+
+
+def page_address() -> str:
+    """Return the address that opens this page again. The answer to a form has none, and gets that of the form."""
+    if request.method != "POST":
+        return request.full_path.rstrip("?")
+    with suppress(ValueError):
+        form_page = urlsplit(request.headers.get("Referer", ""))
+        if form_page.netloc == request.host:
+            # A browser reads //host as the address of another site.
+            path = form_page.path.lstrip("/\\")
+            return f"/{path}?{form_page.query}".rstrip("?")
+    return "/"
 
 
 def redirect_to(where: str) -> Response:

@@ -18,7 +18,7 @@ from stage4_api.api.problems import FORBIDDEN, UNAVAILABLE, Problem
 from stage4_api.api.requests import chosen_project
 from stage5_ops.console.caching_service import stale, use_form_limit
 from stage5_ops.console.catalogue import Catalogue, language_of, load_catalogue
-from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute
+from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, page_address
 from stage5_ops.console.sessions import Session, new_session, parse_session
 
 POLICY = (
@@ -150,11 +150,7 @@ def safe_return_path(wanted: str) -> str:
 
 def login_path() -> str:
     """Return the address of the login page. After the login it leads back to this page or, for a POST, to its form."""
-    here = request.full_path.rstrip("?")
-    if request.method == "POST":
-        page = urlsplit(request.headers.get("Referer", ""))
-        here = f"{page.path or '/'}?{page.query}".rstrip("?")
-    return f"/login?back={quote(safe_return_path(here))}"
+    return f"/login?back={quote(safe_return_path(page_address()))}"
 
 
 def submitted_fields() -> dict[str, str]:

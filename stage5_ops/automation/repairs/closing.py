@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from common.domain.errors import InvalidJob
 from common.features.audit.recording import Audited
-from common.features.operations.declarations import From, Operations, changes
+from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.stage5.teams.scope import scope
 from common.process.tokens import Role
 from stage5_ops.automation.gaps.opening import open_left_out
@@ -14,12 +14,18 @@ from stage5_ops.automation.open_work.model import (
     OpenWork,
 )
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.closing_list import LEFT_BY_LEADER, ClosingList, Piece
 
 _CLOSED = Audited("job.close", lambda job_id, result: [job_id] if result["closed"] else [])
 
 
 class StoreClosing(Operations):
-    """The operation that closes work."""
+    """The operations that close work."""
+
+    @reads(Role.OPERATOR, project=From.SCOPE)
+    def work_to_close(self, keys: Sequence[str]) -> list[Piece]:
+        """List the open work with these keys, like `payout/WORK_ID`, and the work of followers that waits for it."""
+        return ClosingList(self._store, scope()).read(keys)
 
     @changes(_CLOSED, Role.OPERATOR, "POST /api/v1/open-work/close", project=From.NAME, repeatable=False)
     def close_work(self, job_id: str, work: Sequence[str] | None, note: str, by: str) -> ClosedWork:
@@ -36,4 +42,4 @@ class StoreClosing(Operations):
         for follower in followers:
             open_left_out(self._store, follower)
         rows = store.of_jobs(followers, all_reasons=True)
-        return [work for row in rows for work in row["work"] if work["reason"] in ("not-started", "unknown")]
+        return [work for row in rows for work in row["work"] if work["reason"] in LEFT_BY_LEADER]

@@ -1,108 +1,193 @@
-"""The pages on which a person closes open work. Internal."""
+"""The page on which a person closes open work. Internal."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from flask import Response, request
 
+from common.domain.errors import InvalidJob, UnknownMethod
 from common.features.operations.declarations import role_of
+from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.open_work.console.pages import LISTED, left_by_cancel
 from stage5_ops.automation.open_work.days.operations import StoreDays
-from stage5_ops.automation.open_work.model import (
-    LONGEST_NOTE,
-    MOST_OPEN,
-    ClosedWork,
-    OpenWork,
-    days_of,
-)
+from stage5_ops.automation.open_work.model import LONGEST_NOTE, MOST_OPEN, ClosedWork, OpenWork, days_of
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.closing import StoreClosing
-from stage5_ops.console.caching_service import reset_deadline
-from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
+from stage5_ops.automation.repairs.closing_list import Piece, jobs_of, piece_of
+from stage5_ops.console.caching_service import reset_deadline, use_form_limit
+from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, page_address
+from stage5_ops.console.security import safe_return_path
+
+Ticks = Mapping[str, Sequence[str]]
+"""The keys of the ticked pieces, each with those of the leaders' pieces that have to be closed first."""
 
 
-def show_closing(visit: PageRequest, wrong: str = "") -> Response:
-    """List all open work of a job, with the form that closes it."""
+def show_job(visit: PageRequest, ticked: Collection[str] = (), wrong: str = "") -> Response:
+    """List all open work of a job."""
+    use_form_limit()
     job_id = visit.path["job_id"]
-    found = StoreOpenWork.on(visit.context.service).open_work(job_id, 1, MOST_OPEN, all_reasons=True)["jobs"]
+    found = _open_work(visit, job_id)
+    back = f"/{found[0]['kind']}s/{job_id}" if found else "/"
+    return _page(visit, [piece_of(work)["key"] for work in found], back, ticked=ticked, wrong=wrong)
+
+
+def show_chosen(visit: PageRequest) -> Response:
+    """List the pieces in `only`, and the work in each `day`: a cell like `payout/2027-03-01`, or a date of all jobs."""
+    use_form_limit()
+    only = request.args.getlist("only")
+    cells = request.args.getlist("day")
+    return _page(visit, [*only, *_in_cells(visit, cells)], "/days" if cells else "/", ticked=only)
+
+
+def submit(visit: PageRequest) -> Response:
+    """Close the ticked work of this page, or show it for the ticked rows of a plan."""
+    if "shown" in request.form:
+        return _close_ticked(visit)
+    rows = " ".join(request.form.getlist("keys")).split()
+    if keys := ["/".join(row.split("/")[:2]) for row in rows]:
+        return _page(visit, keys, "/", ticked=keys)
+    if cells := request.form.getlist("day")[:MOST_OPEN]:
+        return _close_cells(visit, cells)
+    return visit.then(safe_return_path(page_address()), FlashMessage("work.none-ticked", "note"))
+
+
+def close_of_job(visit: PageRequest) -> Response:
+    """Close the pieces of a job whose ids are in `work`."""
+    job_id = visit.path["job_id"]
+    ticks: Ticks = {f"{job_id}/{work_id}": () for work_id in request.form.getlist("work")[:MOST_OPEN]}
+    if wrong := _mistake(ticks):
+        return show_job(visit, ticks, wrong)
+    return _close(visit, ticks, "/")
+
+
+def _close_ticked(visit: PageRequest) -> Response:
+    ticks = {key: leaders for key, *leaders in filter(None, map(str.split, request.form.getlist("close")))}
+    back = safe_return_path(request.form.get("back", "/"))
+    if wrong := _mistake(ticks):
+        return _page(visit, request.form["shown"].split(), back, ticked=ticks, wrong=wrong)
+    return _close(visit, ticks, back)
+
+
+def _close_cells(visit: PageRequest, cells: Sequence[str]) -> Response:
+    """Such a form names only jobs and days. So it closes work at once only if no cell has several pieces."""
+    of_cells = {cell: _in_cells(visit, [cell]) for cell in cells}
+    keys = [key for pieces in of_cells.values() for key in pieces]
+    named: Ticks = {pieces[0]: () for cell, pieces in of_cells.items() if "/" in cell and len(pieces) == 1}
+    if "note" not in request.form or not keys or len(named) < len(keys):
+        return _page(visit, keys, "/days", ticked=named)
+    if wrong := _mistake(named):
+        return _page(visit, keys, "/days", ticked=named, wrong=wrong)
+    return _close(visit, named, "/days")
+
+
+def _in_cells(visit: PageRequest, cells: Sequence[str]) -> list[str]:
+    try:
+        return StoreDays.on(visit.context.service).day_choices(cells) if cells else []
+    except InvalidJob as error:
+        raise Problem(BAD_REQUEST, str(error)) from None
+
+
+def _open_work(visit: PageRequest, job_id: str) -> list[OpenWork]:
+    rows = StoreOpenWork.on(visit.context.service).open_work(job_id, 1, MOST_OPEN, all_reasons=True)["jobs"]
+    return rows[0]["work"] if rows else []
+
+
+def _pieces(visit: PageRequest, keys: Sequence[str]) -> list[Piece]:
+    try:
+        return StoreClosing.on(visit.context.service).work_to_close(keys)
+    except UnknownMethod:
+        # Task-managers of an earlier version can't say what the followers will owe.
+        wanted = set(keys)
+        pieces = [piece_of(work) for job_id in jobs_of(keys) for work in _open_work(visit, job_id)]
+        return [piece for piece in pieces if piece["key"] in wanted]
+
+
+def _page(visit: PageRequest, keys: Sequence[str], back: str, *, ticked: Collection[str], wrong: str = "") -> Response:
+    """Show these pieces with their followers. A piece begins with a tick if it is in `ticked`, or the only one."""
+    reset_deadline()
+    pieces = _pieces(visit, keys)
+    ticks = set(ticked)
+    if not wrong:
+        roots = [piece["key"] for piece in pieces if not piece["leaders"]]
+        ticks.update(roots if len(roots) == 1 else ())
+        ticks.update(piece["key"] for piece in pieces if piece["leaders"])
     return visit.page(
         "work-closing.html",
         422 if wrong else 200,
         live=False,
-        owed=found[0] if found else None,
+        pieces=pieces,
+        shown=keys,
+        ticked=ticks,
+        back=back,
         wrong=wrong,
-        ticked=request.form.getlist("work"),
         note=request.form.get("note", ""),
         longest=LONGEST_NOTE,
     )
 
 
-def close(visit: PageRequest) -> Response:
-    """Close the ticked work."""
-    work_ids = request.form.getlist("work")[:MOST_OPEN]
-    note = request.form.get("note", "").strip()
-    if not work_ids:
-        return show_closing(visit, "work.none-ticked")
-    if not 0 < len(note) <= LONGEST_NOTE:
-        return show_closing(visit, "work.no-note")
-    answer = StoreClosing.on(visit.context.service).close_work(visit.path["job_id"], work_ids, note, visit.by)
-    # For a job of another project, the service answers None.
-    if not (answer and answer["closed"]):  # type: ignore[redundant-expr]
-        return visit.then("/", FlashMessage("work.not-open", "note"))
-    return visit.then("/", *closed_messages([answer]))
+def _note() -> str:
+    return request.form.get("note", "").strip()
 
 
-def closed_messages(answers: Sequence[ClosedWork]) -> list[FlashMessage]:
+def _mistake(ticks: Ticks) -> str:
+    """Return the id of the text that says why the form is refused, or ''."""
+    if all(ticks.values()):
+        return "work.none-ticked"
+    return "" if 0 < len(_note()) <= LONGEST_NOTE else "work.no-note"
+
+
+def _close(visit: PageRequest, ticks: Ticks, back: str) -> Response:
+    """Close leaders before their followers. A follower's piece stays unless this call has closed its leaders'."""
+    waiting = dict(ticks)
+    closed: set[str] = set()
+    answers = []
+    while ready := [key for key, leaders in waiting.items() if closed.issuperset(leaders)]:
+        work_ids = defaultdict(list)
+        for key in ready:
+            del waiting[key]
+            job_id, _, work_id = key.partition("/")
+            work_ids[job_id].append(work_id)
+        for job_id, ids in work_ids.items():
+            reset_deadline()
+            # For a job of another project, the service answers None.
+            if answer := StoreClosing.on(visit.context.service).close_work(job_id, ids, _note(), visit.by):
+                answers.append(answer)
+                closed.update(f"{job_id}/{work_id}" for work_id in answer["closed"])
+    return visit.then(back, _closed_message(answers))
+
+
+def _closed_message(answers: Sequence[ClosedWork]) -> FlashMessage:
     """Return how much work these calls have closed, and which days of followers stay undone."""
     closed = {(answer["jobId"], work_id) for answer in answers for work_id in answer["closed"]}
-    undone = [work for answer in answers for work in answer.get("undone", ())]
-    left = [work for work in undone if (work["jobId"], work["workId"]) not in closed]
-    count = FlashMessage("work.closed-count", values={"n": len(closed)})
-    return [count, *_undone_messages("work.followers-undone", left)]
+    if not closed:
+        return FlashMessage("work.not-open", "note")
+    undone = {(work["jobId"], work["workId"]): work for answer in answers for work in answer.get("undone", ())}
+    if left := [work for key, work in undone.items() if key not in closed]:
+        return FlashMessage("work.followers-undone", "note", {"n": len(closed), "work": _named(left)})
+    return FlashMessage("work.closed-count", values={"n": len(closed)})
 
 
-def _undone_messages(text_id: str, undone: Sequence[OpenWork]) -> list[FlashMessage]:
-    names = [" ".join([work["jobId"], *days_of(work)]) for work in undone]
-    listed = ", ".join(names[:LISTED]) + (", …" if names[LISTED:] else "")
-    return [FlashMessage(text_id, "note", values={"work": listed})] if names else []
+def _named(undone: Sequence[OpenWork]) -> str:
+    names = list(dict.fromkeys(" ".join([work["jobId"], *days_of(work)]) for work in undone))
+    return ", ".join(names[:LISTED]) + (", …" if names[LISTED:] else "")
 
 
 def after_cancel(visit: PageRequest, *run_ids: str) -> list[FlashMessage]:
     """Return which days these cancelled runs leave undone. If the form has a `note`, close those instead."""
     note = request.form.get("note", "").strip()[:LONGEST_NOTE]
     if not (note and visit.may("operator")):
-        return _undone_messages("work.stays-undone", left_by_cancel(visit, *run_ids))
+        left = left_by_cancel(visit, *run_ids)
+        return [FlashMessage("work.stays-undone", "note", {"work": _named(left)})] if left else []
     operations = StoreClosing.on(visit.context.service)
     undone = StoreOpenWork.on(visit.context.service).left_by_cancel(run_ids)["work"]
     answers = [operations.close_work(work["jobId"], [work["workId"]], note, visit.by) for work in undone]
-    return closed_messages(answers) if answers else []
+    return [_closed_message(answers)] if answers else []
 
 
-def close_days(visit: PageRequest) -> Response:
-    """Ask why the ticked days need no run or, if the form has that note, close their work."""
-    cells = request.form.getlist("day")[:MOST_OPEN]
-    if not cells:
-        return visit.then("/days", FlashMessage("days.none-ticked", "note"))
-    choices = StoreDays.on(visit.context.service).day_choices(cells)
-    note = request.form.get("note", "").strip()
-    if choices and not 0 < len(note) <= LONGEST_NOTE:
-        is_wrong = "note" in request.form
-        listed = [cell.split("/", 1) for cell in cells]
-        shown = {"cells": listed, "is_wrong": is_wrong, "longest": LONGEST_NOTE}
-        return visit.page("days-closing.html", 422 if is_wrong else 200, live=False, **shown)
-    work_ids: dict[str, list[str]] = defaultdict(list)
-    for choice in choices:
-        job_id, _, work_id = choice.partition("/")
-        work_ids[job_id].append(work_id)
-    answers = []
-    for job_id, ids in work_ids.items():
-        reset_deadline()
-        answers.append(StoreClosing.on(visit.context.service).close_work(job_id, ids, note, visit.by))
-    return visit.then("/days", *closed_messages(answers))
-
-
+_ROLE = role_of(StoreClosing.close_work)
 CLOSING_PAGES = [
-    PageRoute("GET", "/jobs/<job_id>/close", role_of(StoreClosing.close_work), show_closing),
-    PageRoute("POST", "/jobs/<job_id>/close", role_of(StoreClosing.close_work), close),
-    PageRoute("POST", "/days/close", role_of(StoreClosing.close_work), close_days),
+    PageRoute("GET", "/jobs/<job_id>/close", _ROLE, show_job),
+    PageRoute("POST", "/jobs/<job_id>/close", _ROLE, close_of_job),
+    PageRoute("GET", "/days/close", _ROLE, show_chosen),
+    PageRoute("POST", "/days/close", _ROLE, submit, tall=True),
 ]

@@ -44,6 +44,16 @@ const morphChildren = (old, fresh) => {
   }
 };
 
+// A browser can show the answer to a form again only by sending the form again. So in the history, the page of the form
+// takes its place: Back and Reload open that page.
+const formPage = document.querySelector("link[rel=canonical]");
+if (formPage) {
+  history.replaceState(null, "", formPage.href);
+  // An answer can have a secret, so a copy that the browser has kept in memory must not come back.
+  addEventListener("pagehide", ({ persisted }) => persisted && document.body.replaceChildren());
+  addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
+}
+
 const units = JSON.parse(document.body.dataset.units);
 const put = (text, value) => text.replace(/{\w+}/, value);
 const span = (seconds) => {
@@ -226,6 +236,19 @@ const tickAll = () => {
   };
 };
 
+// On the closing page, the value of a tick names its piece of work, and then those of its leaders. A follower gets its
+// tick with theirs, and can't have one without them.
+const tickFollowers = () => {
+  const ticked = new Set();
+  for (const box of document.querySelectorAll("#closing .tick input")) {
+    const [key, ...leaders] = box.value.split(" ");
+    const isFree = leaders.every((leader) => ticked.has(leader));
+    if (!isFree || box.disabled) box.checked = isFree;
+    box.disabled = !isFree;
+    if (box.checked) ticked.add(key);
+  }
+};
+
 // In the table of days, the tick of a column stands for those below it.
 const tickColumn = ({ target }) => {
   if (!target.dataset.column) return;
@@ -306,6 +329,8 @@ document.addEventListener("submit", (event) => {
 });
 document.addEventListener("fresh", tickAll);
 document.addEventListener("change", choose);
+document.addEventListener("change", tickFollowers);
+addEventListener("pageshow", tickFollowers);
 document.addEventListener("change", tickColumn);
 document.addEventListener("input", chooseDay);
 document.addEventListener("input", dropResult);
@@ -334,7 +359,7 @@ document.addEventListener("fresh", fitOutput);
 for (const field of document.querySelectorAll("[data-local-zone]")) field.value ||= browserZone;
 const previewed = document.querySelector("form[data-preview]");
 if (previewed) preview(previewed);
-if (document.querySelector("main[data-fresh]")) {
+if (document.querySelector("main[data-fresh]") && !formPage) {
   keepFresh();
   setInterval(() => document.hidden || localize(document), 1000);
 }

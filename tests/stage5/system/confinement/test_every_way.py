@@ -90,6 +90,8 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
         known |= {"run_ids": [ids["task"] + ids["workflow"]], "all_reasons": [True]}
     if operation.name in ("pauses", "pause_jobs", "resume_jobs", "pause_selection", "pause_with_warnings"):
         known |= {"job": ids["job"], "jobs": [ids["job"]], "reason": ["upgrade"], "pause_id": [""]}
+    if operation.name == "work_to_close":
+        known |= {"keys": [[f"{job}/d0" for job in ids["job"]]]}
     if operation.name.startswith("day_"):
         known |= {"job_id": ids["job"], "day": ["2099-01-01"], "cells": [[f"{job}/2099-01-01" for job in ids["job"]]]}
         known |= {"until": [], "zone": []}
