@@ -87,17 +87,18 @@ def print_plan(plan: Document, jobs: Sequence[str]) -> None:
     for work in plan["runs"]:
         followers = f"; then {', '.join(work['followers'])}" if work["followers"] else ""
         print_line(f"  {_title(work)}{followers}")
-        for note in work["notes"]:
-            print_line(f"    {note}")
+        _print_notes(work)
     others = [*plan["leftOut"], *plan.get("notDone", ())]
     choices = [work for work in others if work.get("choice")]
     _print_reasons("Left out:", [work for work in others if not work.get("choice")])
     _print_reasons("Not done, but runs only if you choose it:", choices)
+    if unlisted := plan.get("moreNotDone"):
+        print_line(f"  These are the oldest, and {unlisted:,} more are not listed.")
     if choices:
         also = sorted({f"--also {work['reason']['code']}" for work in choices})
         print_line(f"To run that too: {' '.join(['dts retry --open', *jobs, *also])}")
     if plan["more"]:
-        print_line(f"{plan['more']} more don't fit into one repair. Start another one after its end.")
+        print_line(f"{plan['more']:,} more don't fit into one repair. Start another one after its end.")
     if not plan["runs"] and not others:
         print_line("No work is open.")
         print_note(
@@ -111,6 +112,12 @@ def _print_reasons(heading: str, rows: Sequence[Document]) -> None:
         print_line(heading)
     for work in rows:
         print_line(f"  {_title(work)}: {work['reason']['text']}")
+        _print_notes(work)
+
+
+def _print_notes(work: Document) -> None:
+    for note in work.get("notes") or ():
+        print_line(f"    {note}")
 
 
 def _name(work: Document) -> str:

@@ -1,15 +1,18 @@
 """Finds a run that has done a failed day with other values. Internal."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 
 from common.domain.errors import Rejected
 from common.domain.status import Status
+from common.features.stage5.jobs.parameter_values import as_text
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.chains import Params
+from stage5_ops.automation.jobs.once_advice import once_names, schedules_of
+from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
@@ -21,18 +24,22 @@ from stage5_ops.history.runs.reader import RunReader
 
 SEARCHED_REVISIONS = 5
 SEARCHED_RUNS = 20
+LONGEST_VALUE = 80
 
 
 class ChangedParams:
     """Reads each job once, so use it for one call. Raises Unavailable."""
 
     def __init__(self, store: TaskStore) -> None:
+        self._store = store
         self._jobs = JobStore(store)
         self._work = OpenWorkStore(store)
         self._revisions = cache(lambda job_id: list(self._read_revisions(job_id)))
         self._runs = cache(lambda job_id: RunReader(store).page(job_id, SEARCHED_RUNS).runs)
         self._open_work = cache(self._read_open_work)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
+        self._schedules_of = cache(lambda job_id: schedules_of(store, job_id))
+        self._once_names = cache(self._read_once_names)
 
     def obstacle(self, item: Item) -> RepairReason | None:
         """Return why it must not run, if such a run has succeeded or is unfinished."""
@@ -40,32 +47,82 @@ class ChangedParams:
         if not dates:
             return None
         others = []
+        own_names = self._own_names(item)
         for revision in self._revisions(item.job_id):
+            if not own_names <= revision.job.params.keys():
+                # It can't describe this work. Without its region, that of America would look like that of Europe.
+                continue
             with suppress(Rejected):
                 values = self._values(item, revision)
                 if values != item.params and sorted(self._dates(item, values).values()) == sorted(dates.values()):
                     others.append(PlannedRun(values))
-        for state in self._work.of_planned(item.job_id, others):
+        for other, state in zip(others, self._work.of_planned(item.job_id, others), strict=True):
             if state["dated"] and (done := state["doneBy"]):
-                return reason("done-changed", done["name"])
+                return reason("done-changed", _done_in_other_revision(done["name"], other.params, item.params))
             if state["dated"] and (running := state["running"]):
                 return reason("running", running["name"])
         return None
+
+    def _own_names(self, item: Item) -> set[str]:
+        """Return the parameters in which its schedule or leader has chosen another value than their default."""
+        revisions = self._revisions(item.job_id)
+        chosen = self._chosen(item, revisions[0]).keys() & item.params.keys()
+        declared = [pair for revision in revisions for pair in revision.job.params.items() if pair[0] in chosen]
+        return {
+            name
+            for name, parameter in declared
+            if parameter.type != "date" and not parameter.required
+            if item.params[name] not in (parameter.default, "")
+        }
 
     def notes(self, item: Item) -> Iterator[str]:
         """Name the runs by hand for its dates. Only a person knows whether they have done its work."""
         if not (dates := self._dates(item, item.params)):
             return
+        has_other_success = False
         for run in self._runs(item.job_id):
             if run.started_by.startswith("schedule:") or self._dates(item, run.params) != dates:
                 continue
             name = f"{item.job_id}#{run.number}"
             if run.status is Status.SUCCESS:
-                english = "{} succeeded for the same dates, with other parameters. If that did this work, close it."
-                yield phrase("repairs.same-dates", english, name)
+                if differing := self._doubtful_names(item, run.params):
+                    has_other_success = True
+                    english = "{} succeeded for this day with {}; this has {}. Check whether that was the same work."
+                    values = (_as_pairs(params, differing) for params in (run.params, item.params))
+                    yield phrase("repairs.other-values", english, name, *values)
             elif run.ref.kind == "workflow" and (item.never_ran or run.number < item.number) and not run.from_step:
                 english = "{} ran earlier for the same dates, and may have done some of the steps. Check it first."
                 yield phrase("repairs.earlier-run", english, name)
+        if has_other_success and (names := self._once_names(item.job_id)):
+            english = (
+                "So that dts can tell in future, add `{}` to the job {}, "
+                "and remove from that line the parameters that don't say which work a run does."
+            )
+            yield phrase("repairs.use-once", english, f"once: [{', '.join(names)}]", item.job_id)
+
+    def _doubtful_names(self, item: Item, done: Params) -> list[str]:
+        """Return the parameters in which a success differs from this work; none if it is certainly other work."""
+        differing = _differing_names(item.params, done)
+        current = self._revisions(item.job_id)[0]
+        if any(name in item.params and name in done for name in differing if name in (current.job.once or ())):
+            return []
+        return [] if self._is_work_of_other_schedule(item, done) else differing
+
+    def _is_work_of_other_schedule(self, item: Item, done: Params) -> bool:
+        """Return whether these are exactly the values of another of the job's schedules, like that of a region."""
+        current = self._revisions(item.job_id)[0]
+        for stored in self._schedules_of(item.job_id):
+            asked = {**stored.schedule.params, **self._dates(item, done)}
+            with suppress(Rejected):
+                run = build_run(current, RunRequest(item.job_id, "", to_seconds(item.planned_at), asked)).job_run
+                if run and run.params == done and stored.schedule_id != item.schedule:
+                    return True
+        return False
+
+    def _read_once_names(self, job_id: str) -> list[str]:
+        with suppress(Rejected):
+            return once_names(self._store, stored_jobs(self._store), job_id, self._revisions(job_id)[0].job)
+        return []
 
     def warnings(self, state: WorkState | None) -> list[str]:
         """Return what a plan would say about this open work, for somebody who repeats it without a repair."""
@@ -116,3 +173,26 @@ class ChangedParams:
         declared = [pair for revision in self._revisions(item.job_id) for pair in revision.job.params.items()]
         names = {name for name, parameter in declared if parameter.type == "date"}
         return {name: value for name, value in params.items() if name in names and value}
+
+
+def _differing_names(own: Params, done: Params) -> list[str]:
+    return [name for name in {**own, **done} if own.get(name) != done.get(name)]
+
+
+def _done_in_other_revision(run_name: str, done: Params, own: Params) -> str:
+    english = (
+        "{} succeeded for the same dates with {}, the parameters of another revision; this has {}. "
+        "If that was the same work, close this, and otherwise run it by itself"
+    )
+    names = _differing_names(own, done)
+    return phrase("repairs.done-otherwise", english, run_name, _as_pairs(done, names), _as_pairs(own, names))
+
+
+def _as_pairs(params: Params, names: Sequence[str]) -> str:
+    """Return a text like `region=eu, batch=50`."""
+    texts = {name: "" if params.get(name) is None else as_text(params[name]) for name in names}
+    return ", ".join(f"{name}={_shortened(text) or repr('')}" for name, text in texts.items())
+
+
+def _shortened(text: str) -> str:
+    return text if len(text) <= LONGEST_VALUE else f"{text[:LONGEST_VALUE]}…"

@@ -3,6 +3,7 @@
 from typing import Any, Literal, NotRequired, TypedDict
 
 from dts_client.run_names import RunId
+from stage5_ops.history.runs.recent import Cause
 
 PATH = "/api/v1/repairs"
 
@@ -47,6 +48,8 @@ class LeftOutWork(RepairWork):
     reason: RepairReason
     choice: NotRequired[str | None]
     """If it runs when a person chooses it: its name in `choose`."""
+    notes: NotRequired[list[str]]
+    """The manual runs for its dates that may have done it, as phrases."""
 
 
 class RepairPlan(TypedDict):
@@ -59,6 +62,23 @@ class RepairPlan(TypedDict):
     """Days that were cancelled, missed or not started, or are unknown, and that nobody has chosen. The oldest 1,000."""
     more: int
     """How much further open work does not fit into one repair."""
+    moreNotDone: NotRequired[int]
+    """How many further days `notDone` does not list."""
+
+
+class WorkOrigin(TypedDict):
+    """Why work is open, and its error if it has failed."""
+
+    reason: str
+    cause: Cause | None
+
+
+class WorkList(TypedDict):
+    """The plan for some work as if all of it were chosen, so that a person can choose from it."""
+
+    plan: RepairPlan
+    origins: dict[str, WorkOrigin]
+    """By the `choice` of the work."""
 
 
 class RepairItem(RepairWork):

@@ -28,6 +28,7 @@ from stage5_ops.automation.repairs.documents import (
     RepairPlan,
     RepairState,
     RepairSummary,
+    WorkList,
 )
 from stage5_ops.automation.repairs.planning import MOST_ITEMS, Planner, work_document
 from stage5_ops.automation.repairs.reasons import reason
@@ -58,10 +59,14 @@ class StoreRepairs(Operations):
             if choice not in CHOICES and "/" not in choice:
                 english = "choose: {} is neither a reason ({}) nor the `choice` of a plan"
                 raise InvalidJob(phrase("repairs.choice", english, repr(choice[:50]), ", ".join(CHOICES)))
-        refs = [RunRef.find(run) for run in runs]
-        if None in refs:
-            raise InvalidJob("runs: give each run a taskId or a workflowId")
-        return Planner(self._store).plan(jobs, list(filter(None, refs)), set(choose), followers=followers)
+        return Planner(self._store).plan(jobs, _refs(runs), set(choose), followers=followers)
+
+    @reads(Role.OPERATOR, project=From.SCOPE)
+    def list_work_to_repair(
+        self, jobs: Sequence[str], runs: Sequence[RunId], only: Sequence[str] | None, followers: bool
+    ) -> WorkList:
+        """List the work that a person can choose from: that of these jobs and runs, `only` some pieces, or all."""
+        return Planner(self._store).work_list(jobs, _refs(runs), only, followers=followers)
 
     @reads(Role.OPERATOR, project=From.SCOPE)
     def plan_chosen_repair(self, choices: Sequence[str], followers: bool = True) -> RepairPlan:
@@ -122,6 +127,13 @@ class StoreRepairs(Operations):
         # A later project can have the id of a removed one.
         projects = stored.projects_text.split()
         return all(in_scope(project) and names.saw(f"{project}-", stored.created_at) for project in projects)
+
+
+def _refs(runs: Sequence[RunId]) -> list[RunRef]:
+    refs = [RunRef.find(run) for run in runs]
+    if None in refs:
+        raise InvalidJob("runs: give each run a taskId or a workflowId")
+    return list(filter(None, refs))
 
 
 def _is_without_followers(key: str) -> bool:

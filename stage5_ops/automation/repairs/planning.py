@@ -1,7 +1,7 @@
 """Finds out what a repair would run, and what it would leave out. It writes nothing. Internal."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 
@@ -13,8 +13,9 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.chains import Chains, Params
 from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice
-from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
+from stage5_ops.automation.open_work.store import PlannedRun
 from stage5_ops.automation.pause_records.store import PauseStore
+from stage5_ops.automation.repairs.causes import read_origins
 from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.documents import (
     LeftOutWork,
@@ -22,17 +23,16 @@ from stage5_ops.automation.repairs.documents import (
     RepairPlan,
     RepairReason,
     RepairWork,
+    WorkList,
 )
 from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.repeated import repeated_step, repeats_of
 from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
+from stage5_ops.automation.repairs.work_index import Entry, WorkIndex, WorkKey
 from stage5_ops.base.runs import RunRef
 
 MOST_ITEMS = 1000
-
-WorkKey = tuple[str, str]
-"""The ids of a job and of its work."""
 
 
 class Planner:
@@ -40,8 +40,8 @@ class Planner:
 
     def __init__(self, store: TaskStore) -> None:
         self._store = store
-        self._work = OpenWorkStore(store, scope())
         self._chains = Chains(store)
+        self._work = WorkIndex(store, scope(), self._chains)
         self._paused = PauseStore(store).paused_jobs()
         self._changed = ChangedParams(store)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
@@ -55,32 +55,84 @@ class Planner:
         self, jobs: Sequence[str], runs: Sequence[RunRef], choose: Collection[str], *, followers: bool
     ) -> RepairPlan:
         """Plan the open work of these jobs and runs; with neither, all of it. Raises InvalidJob."""
-        own = set(Names(self._store, scope()).among(jobs))
-        for job_id in jobs:
-            if job_id not in own or not (self._chains.job(job_id) or self._schedule(job_id)):
-                raise InvalidJob(phrase("repairs.no-job", "there is no job or schedule {}", repr(job_id)))
+        entries = self._entries(jobs, runs)
         wanted: dict[WorkKey, OpenWork] = {}
-        plan = RepairPlan(runs=[], leftOut=list(self._choose_runs(runs, wanted)), notDone=[], more=0)
-        for key, work in self._open_work(jobs if jobs or runs else self._work.job_ids(all_reasons=True)).items():
-            choice = "/".join(key)
-            if is_certain(work) or work["reason"] in choose or choice in choose:
-                wanted[key] = work
-            elif key not in wanted and not work["running"] and key not in self._in_repairs:
-                # Programs know superseded work as open work, and the other reasons only if they ask.
-                rows = plan["leftOut"] if work["reason"] == "superseded" else plan["notDone"]
-                rows.append({**work_document(self._item(work)), "reason": _why_uncertain(work), "choice": choice})
-        plan["notDone"] = sorted(plan["notDone"], key=lambda work: work["plannedAt"] or "")[:MOST_ITEMS]
+        plan = _empty_plan(self._choose_runs(runs, wanted))
+        asked = []
+        others = []
+        for entry in entries:
+            if self._may_take(entry, choose):
+                asked.append(entry.key)
+            elif entry.key not in self._in_repairs:
+                others.append(entry.key)
+        plan["more"] = self._take([key for key in asked if key not in wanted], choose, wanted, plan)
+        others = [key for key in others if key not in wanted]
+        for work in self._work.read(others[:MOST_ITEMS]).values():
+            self._offer(work, plan)
+        if unlisted := len(others[MOST_ITEMS:]):
+            plan["moreNotDone"] = unlisted
         return self._filled(plan, wanted, followers=followers)
 
     def plan_chosen(self, choices: Collection[str], *, followers: bool) -> RepairPlan:
         """Plan exactly the open work with these names. Work that is not open, or not the caller's, is ignored."""
-        open_work = self._open_work([choice.partition("/")[0] for choice in choices])
-        wanted = {key: work for key, work in open_work.items() if "/".join(key) in choices}
-        return self._filled(RepairPlan(runs=[], leftOut=[], notDone=[], more=0), wanted, followers=followers)
+        plan = _empty_plan()
+        return self._filled(plan, self._first(self._work.named(choices), plan), followers=followers)
+
+    def work_list(
+        self, jobs: Sequence[str], runs: Sequence[RunRef], only: Collection[str] | None, *, followers: bool
+    ) -> WorkList:
+        """Plan the work of these jobs and runs with any reason, or else `only` that with these names.
+
+        If it does not all fit into one repair, failures come first, so that old missed days don't hide them.
+        """
+        entries = self._entries(jobs, runs) if only is None else self._work.named(only)
+        wanted: dict[WorkKey, OpenWork] = {}
+        plan = _empty_plan(self._choose_runs(runs, wanted))
+        wanted |= self._first(sorted(entries, key=lambda entry: not entry.is_certain), plan)
+        origins = read_origins(self._store, wanted.values())
+        return WorkList(plan=self._filled(plan, wanted, followers=followers), origins=origins)
+
+    def _entries(self, jobs: Sequence[str], runs: Sequence[RunRef]) -> list[Entry]:
+        """Return the work of these jobs; with neither jobs nor runs, all of it. Raises InvalidJob."""
+        own = set(Names(self._store, scope()).among(jobs))
+        for job_id in jobs:
+            if job_id not in own or not (self._chains.job(job_id) or self._schedule(job_id)):
+                raise InvalidJob(phrase("repairs.no-job", "there is no job or schedule {}", repr(job_id)))
+        return self._work.entries(jobs if jobs or runs else self._work.job_ids(all_reasons=True))
+
+    def _first(self, entries: Sequence[Entry], plan: RepairPlan) -> dict[WorkKey, OpenWork]:
+        """Read as many as one repair takes, and count the others in the plan."""
+        plan["more"] += len(entries[MOST_ITEMS:])
+        return self._work.read([entry.key for entry in entries[:MOST_ITEMS]])
+
+    def _may_take(self, entry: Entry, choose: Collection[str]) -> bool:
+        may_be_superseded = "superseded" in choose and self._rule(entry.key[0])["repair"] == "last"
+        return entry.is_certain or entry.reason in choose or "/".join(entry.key) in choose or may_be_superseded
+
+    def _take(
+        self, keys: list[WorkKey], choose: Collection[str], wanted: dict[WorkKey, OpenWork], plan: RepairPlan
+    ) -> int:
+        """Add the first work that is certain or chosen to `wanted`, until that is full. Returns how much remains."""
+        while keys and (free := MOST_ITEMS - len(wanted)) > 0:
+            for key, work in self._work.read(keys[:free]).items():
+                if is_certain(work) or work["reason"] in choose or "/".join(key) in choose:
+                    wanted[key] = work
+                else:
+                    self._offer(work, plan)
+            keys = keys[free:]
+        return len(keys)
+
+    def _offer(self, work: OpenWork, plan: RepairPlan) -> None:
+        """List work that runs only if a person chooses it."""
+        key = (work["jobId"], work["workId"])
+        if not work["running"] and key not in self._in_repairs:
+            # Programs know superseded work as open work, and the other reasons only if they ask.
+            rows = plan["leftOut"] if work["reason"] == "superseded" else plan["notDone"]
+            rows.append({**work_document(self._item(work)), "reason": _why_uncertain(work), "choice": "/".join(key)})
 
     def _filled(self, plan: RepairPlan, wanted: Mapping[WorkKey, OpenWork], *, followers: bool) -> RepairPlan:
         items = sorted((self._item(work, followers=followers) for work in wanted.values()), key=lambda item: item.order)
-        plan["more"] = len(items[MOST_ITEMS:])
+        plan["more"] += len(items[MOST_ITEMS:])
         self._add_all(items[:MOST_ITEMS], wanted, plan)
         plan["runs"].sort(key=lambda work: work["plannedAt"] or "")
         return plan
@@ -88,7 +140,7 @@ class Planner:
     def items(self, shown: Sequence[Item]) -> list[Item]:
         """Return the caller's part of what a plan has shown, with its details and in order."""
         names = Names(self._store)
-        open_work = self._open_work([item.job_id for item in shown])
+        open_work = self._work.read([(item.job_id, item.work_id) for item in shown])
         items = []
         for key, item in {(item.job_id, item.work_id): item for item in shown}.items():
             if work := open_work.get(key):
@@ -104,14 +156,10 @@ class Planner:
         known = filter(None, self._followers(item).values())
         return replace(item, follower_days={state["jobId"]: state["workId"] for state in known if state["dated"]})
 
-    def _open_work(self, job_ids: Sequence[str]) -> dict[WorkKey, OpenWork]:
-        rows = self._work.of_jobs(sorted(set(job_ids)), all_reasons=True)
-        return {(work["jobId"], work["workId"]): work for row in rows for work in row["work"]}
-
     def _choose_runs(self, runs: Sequence[RunRef], chosen: dict[WorkKey, OpenWork]) -> Iterator[LeftOutWork]:
         """Add the open work of these runs to `chosen`, and yield those that will not run themselves."""
         states = self._work.of_runs(runs)
-        open_work = self._open_work([state["jobId"] for state in states.values() if state["open"]])
+        open_work = self._work.read([(state["jobId"], state["workId"]) for state in states.values() if state["open"]])
         # A run without a state may belong to another project.
         job_runs = read_job_runs(self._store, list(states))
         for ref in dict.fromkeys(runs):
@@ -170,7 +218,8 @@ class Planner:
         self._read_followers(startable)
         for item, method in possible:
             if why := self._add(item, method, repeats.get(item.key, ()), plan["runs"]):
-                plan["leftOut"].append({**work_document(item), "reason": why, "choice": None})
+                notes = list(self._changed.notes(item))
+                plan["leftOut"].append({**work_document(item), "reason": why, "choice": None, "notes": notes})
 
     def _obstacle(self, item: Item, work: OpenWork) -> RepairReason | None:
         if item.job_id in self._paused:
@@ -281,6 +330,10 @@ def work_document(item: Item) -> RepairWork:
         run=RunRef.parse(item.run).document() if item.run else None,
         number=item.number or None,
     )
+
+
+def _empty_plan(left_out: Iterable[LeftOutWork] = ()) -> RepairPlan:
+    return RepairPlan(runs=[], leftOut=list(left_out), notDone=[], more=0)
 
 
 def _why_uncertain(work: OpenWork) -> RepairReason:

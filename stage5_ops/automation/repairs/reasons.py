@@ -22,12 +22,7 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "full": phrase("flow.full", "too many tasks wait"),
         "running": phrase("repairs.running", "{} is doing this work", subject),
         "done": phrase("repairs.done", "done by {}", subject),
-        "done-changed": phrase(
-            "repairs.done-changed",
-            "{} succeeded for the same dates, with the parameters of another revision; "
-            "close the work, or retry it by itself if it is still owed",
-            subject,
-        ),
+        "done-changed": subject,
         "partly-done": phrase(
             "repairs.partly-done", "{0} has done some of its steps since; retry {0} instead", subject
         ),

@@ -19,7 +19,7 @@ both_shapes = pytest.mark.parametrize("shape", [{}, {"workflow": {"tasks": {"a":
 @pytest.fixture
 def large_resume(nights: Nights, monkeypatch: pytest.MonkeyPatch) -> str:
     """The path that ends a pause whose jobs don't fit into a URL. Another job has left-out work too."""
-    monkeypatch.setattr("stage5_ops.automation.repairs.pages.LONGEST_QUERY", 1)
+    monkeypatch.setattr("stage5_ops.automation.repairs.plan_page.LONGEST_QUERY", 1)
     nights.nightly("retired", params=DAY)
     nights.leave_out("retired", MONDAY)
     nights.pauses.resume_jobs(["retired"], "", "ann")
@@ -31,9 +31,7 @@ def large_resume(nights: Nights, monkeypatch: pytest.MonkeyPatch) -> str:
 def test_a_large_resume_offers_only_its_jobs(nights: Nights, browser: Browser, large_resume: str) -> None:
     plan = browser.post(large_resume, all="1").text
     assert "This pause has ended for pay." in plan
-    assert "Will run: 1" in plan
-    browser.post("/repairs/decline", **hidden(plan))
-    assert nights.owed() == [f"retired {MONDAY}"]
+    assert re.findall(r'value="(\w+)/[^"]+" checked', plan) == ["pay"]
 
 
 def test_a_resume_is_confirmed_although_its_plan_fails(
@@ -42,7 +40,7 @@ def test_a_resume_is_confirmed_although_its_plan_fails(
     def lose_answer(*_: object, **__: object) -> None:
         raise Unanswered("no answer")
 
-    monkeypatch.setattr("stage5_ops.automation.repairs.planning.Planner.plan", lose_answer)
+    monkeypatch.setattr("stage5_ops.automation.repairs.planning.Planner.work_list", lose_answer)
     page = browser.followed(browser.post(large_resume, all="1")).text
     assert "This pause has ended for pay." in page
     assert "stay open work" in page

@@ -33,3 +33,28 @@ def test_a_cancelled_day_runs_by_the_command_that_the_plan_names(dts: Dts, backe
     assert answer["repair"]["counts"]["waiting"] == 1
     assert "--no-followers" in dts("audit", "--verb", "repair.start").stdout
     assert dts("retry", "pay#1", "--also", "cancelled").exit_code == ExitCode.USAGE
+
+
+def test_the_plan_prints_how_a_success_by_hand_differs(dts: Dts, backend: ApiBackend) -> None:
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY | {"batch": {"type": "integer", "default": 500}})
+    nights.fail("pay", MONDAY)
+    nights.finish(nights.run("pay", day=MONDAY, batch=50))
+    nights.pauses.pause_jobs(["pay"], "audit", "ann")
+    left_out = dts("retry", "--open").stdout
+    nights.pauses.resume_jobs(["pay"], "", "ann")
+
+    for shown in (left_out, dts("retry", "--open").stdout):
+        assert "pay#2 succeeded for this day with batch=50; this has batch=500." in shown
+        assert "`once: [day, batch]`" in shown
+        assert "close" not in shown
+
+
+def test_a_full_plan_says_how_many_days_remain(dts: Dts, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.repairs.planning.MOST_ITEMS", 3)
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY)
+    nights.miss("pay", "2026-05-01", "2026-05-31")
+    nights.undone()
+    assert "These are the oldest, and 28 more are not listed." in dts("retry", "--open").stdout
+    assert "28 more don't fit into one repair" in dts("retry", "--open", "--also", "missed").stdout

@@ -339,7 +339,7 @@ def test_the_plan_names_a_success_by_hand_with_other_parameters(morning: Morning
     morning.bad_nights(1)
     morning.do("ann", "POST", "jobs/pay/runs", params=morning.plan()["runs"][0]["params"] | {"note": "by hand"})
     morning.work()
-    assert morning.plan()["runs"][0]["notes"][0].startswith("pay#2 succeeded for the same dates")
+    assert morning.plan()["runs"][0]["notes"][0].startswith("pay#2 succeeded for this day with note=by hand;")
     failed = morning.plan()["runs"][0]["run"]["taskId"]
     assert "pay#2 succeeded" in morning.browser("ann").post(f"/tasks/{failed}/retry").text
     assert morning.rounds() == []
@@ -407,6 +407,7 @@ def test_a_day_that_succeeded_with_changed_parameters_is_left_out(morning: Morni
     morning.given(morning.start("pay", region="eu", **day))
     (left,) = morning.plan()["leftOut"]
     assert left["reason"]["text"].startswith("pay#4 succeeded for the same dates")
+    assert "batch=100" in left["reason"]["text"].partition("this has")[2]
     morning.repair(shown)
     assert morning.rounds() == [["pay 2"]]
 

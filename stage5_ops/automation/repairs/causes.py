@@ -1,0 +1,39 @@
+"""Finds the errors with which pieces of open work have failed. Internal."""
+
+from collections.abc import Collection
+from contextlib import suppress
+
+from common.domain.result import Reason
+from common.domain.task import Task
+from common.store.tasks import TaskStore
+from common.text.error_line import error_line
+from stage5_ops.automation.open_work.model import OpenWork
+from stage5_ops.automation.repairs.documents import WorkOrigin
+from stage5_ops.history.archive.reading.source import ArchiveUnavailable
+from stage5_ops.history.runs.recent import Cause
+
+
+def read_origins(store: TaskStore, works: Collection[OpenWork]) -> dict[str, WorkOrigin]:
+    """Return why each piece is open, by its `choice`. Raises Unavailable."""
+    task_ids = [work["cause"]["taskId"] for work in works if work["cause"] and work["reason"] == "failed"]
+    tasks = {}
+    with suppress(ArchiveUnavailable):
+        tasks = {task.task_id: task for task in store.get_many_or_errors(task_ids) if isinstance(task, Task)}
+    origins = {}
+    for work in works:
+        origins[f"{work['jobId']}/{work['workId']}"] = WorkOrigin(reason=work["reason"], cause=_cause(work, tasks))
+    return origins
+
+
+def _cause(work: OpenWork, tasks: dict[str, Task]) -> Cause | None:
+    if work["reason"] != "failed" or not work["cause"]:
+        return None
+    cause = Cause(**work["cause"], agent="", result="", error="", recovered=False)
+    task = tasks.get(cause["taskId"])
+    # After its retention, somebody else may have reused the id.
+    if task and task.result and task.created_at <= work["failedAt"]:
+        cause["agent"] = task.agent
+        cause["result"] = error_line(task.result.output)
+        if task.result.reason is Reason.SPAWN_ERROR:
+            cause["error"] = task.result.error
+    return cause
