@@ -150,12 +150,12 @@ def test_the_headline_names_failures_that_leave_no_run_missing(
     page = browser.get("/").text
     assert "<h1>1 run failed in the last 24 hours<" in page
     assert not re.search('id="count-[^"]*">0<', page)
-    fail_a_release(backend)
-    assert "<h1>1 job is failing<" in browser.get("/").text
-    fail_a_release(backend, "hotfix")
-    page = browser.get("/").text
-    assert "<h1>2 jobs are failing<" in page
-    assert "/repairs/new" not in page
+    for job_id, sentence in ("backup", "1 job is failing"), ("sync", "2 jobs are failing"):
+        put(backend, job_id, PLAIN)
+        play(backend, job_id, "-")
+        page = browser.get("/").text
+        assert f"<h1>{sentence}<" in page
+        assert "/repairs/new" not in page
 
 
 def test_the_timeline_has_pages_and_later_runs_hide_no_failure(

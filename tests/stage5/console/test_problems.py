@@ -104,7 +104,7 @@ def test_a_silenced_problem_leaves_the_banner_but_not_the_list(backend: ConsoleB
     page = browser.followed(browser.post("/problems/silence", problem="no-leader", seconds="3600")).text
     assert "End the silence" in page
     page = browser.get("/").text
-    assert (banner(page), "Silenced problems: 1." in page) == ("", True)
+    assert (banner(page), "Silenced problems: 1<" in page) == ("", True)
     shown = dts(backend, "status", "--json")
     assert (shown.exit_code, bool(json.loads(shown.stdout)["problems"][0]["silencedUntil"])) == (1, True)
     ProblemMetrics(registry := CollectorRegistry(), backend.store).read()

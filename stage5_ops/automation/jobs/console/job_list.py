@@ -104,5 +104,8 @@ def _find(visit: PageRequest, query: _Query) -> tuple[Listing, bool]:
         return _listing(visit, query), False
     with suppress(Rejected):
         page = jobs_of(visit).jobs(query.limit, query.cursor, query.search, query.only == "failing")
-        return {**page, "paused": 0, "pausedSchedules": 0}, True
+        found = Listing(
+            jobs=page["jobs"], cursor=page["cursor"], total=page["total"], failing=page["failing"], paused=0
+        )
+        return found, True
     return Listing(jobs=[], cursor="", total=0, failing=0, paused=0), True

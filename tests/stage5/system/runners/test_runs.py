@@ -167,7 +167,7 @@ def test_the_console_of_a_runner_has_only_its_pages_and_no_alarms(world: World, 
     assert "data-known><strong>No scheduler" in Visitor(world, "viewer").page("/").text
     page = runner.page("/").text
     assert [text for text in ("No scheduler", "/problems", "DTS_NOTIFY_URL") if text in page] == []
-    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 5
+    assert page.partition('<nav id="menu"')[2].partition("</nav>")[0].count("<a ") == 6
 
 
 def test_an_open_page_follows_a_run_without_the_shared_marks(
