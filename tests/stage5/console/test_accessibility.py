@@ -12,7 +12,6 @@ from selenium.webdriver.common.keys import Keys
 from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
-from dts_tools.lab.until import until
 from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.automation.calendars.model import Calendar
@@ -21,7 +20,7 @@ from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, add_sample_jobs, play, put, start
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, SAME_DAY, Nights
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
-from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
+from tests.stage5.console.page import Page
 from tests.stage5.console.sample_schedules import failed
 
 # One look at each page, with a long time limit, because other tests may use the processor.
@@ -262,12 +261,12 @@ def test_work_that_a_pause_has_left_out_has_no_barriers(
     nights.pauses.resume_jobs(["pay"], "", "tester")
     page = Page(chrome, make_api())
     page.open("/repairs/new")
-    assert page.run("return document.querySelector('#decline')")
+    assert page.run("return document.querySelector('#close')")
     page.run((files("axe_core_python") / "axe.min.js").read_text())
     assert not _violations(chrome, "the plan", {"rules": EXTRA_RULES})
 
 
-def test_a_day_is_ticked_by_keyboard_and_stays_ticked_while_the_table_changes(
+def test_a_day_is_opened_by_keyboard_and_stays_open_while_the_table_changes(
     chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
 ) -> None:
     first, second = (str(datetime.now(UTC).date() - timedelta(days)) for days in (3, 2))
@@ -277,32 +276,31 @@ def test_a_day_is_ticked_by_keyboard_and_stays_ticked_while_the_table_changes(
     nights.fail("pay", second)
     page = Page(chrome, make_api())
     script = (files("axe_core_python") / "axe.min.js").read_text()
+    cell = f"[href='/days/pay/{second}']"
 
-    def check(text: str) -> None:
-        page.shows("main", text)
+    def check(selector: str, text: str) -> None:
+        page.shows(selector, text)
         page.run(script)
         assert _violations(chrome, text, {"rules": EXTRA_RULES}) == []
 
     page.open(f"/days/pay/{second}")
-    check("Its run has failed")
+    check("main", "exit code 1")
     page.open("/days")
-    check("Repair the ticked days")
+    check("main", "Waits for the job above")
     page.open("/")
-    page.type(f"[value='pay/{second}']", Keys.SPACE)
+    page.type(cell, Keys.ENTER)
+    check(".day-panel", "exit code 1")
     nights.nightly("audit", params=DAY)
     nights.fail("audit", first)
-    nights.fail("pay", first)
-    until(lambda: page.run("return document.querySelectorAll('[name=day]').length") == 3, PATIENCE, POLL_INTERVAL)
-    check("audit")
-    page.type(f"[value='pay/{second}']", Keys.ENTER)
-    check("Will run: 1")
-    assert second in page.text("#plan")
-    page.open("/days")
-    page.click(f"[data-column='{first}']")
-    check("audit")
-    page.click("#close-days")
-    check("Why does it need no run?")
-    assert page.text("main").count(first) == 2
+    page.shows(".day-table", "audit")
+    nights.finish(nights.run("pay", day=second))
+    page.shows(".day-panel", "Done")
+    page.press(Keys.ESCAPE)
+    assert page.run("return document.querySelector('.day-panel').hidden")
+    assert page.run("return document.activeElement.matches(arguments[0])", cell)
+    page.press(Keys.ARROW_DOWN)
+    page.press(Keys.ENTER)
+    page.shows(".day-panel h2", f"mail {second}")
 
 
 def _violations(chrome: Chrome, where: str, options: dict[str, object]) -> list[str]:

@@ -1,4 +1,4 @@
-"""The console shows which days are done, and repairs exactly those that a person ticks."""
+"""The console shows which days are done, and leads to the repair of those that are not."""
 
 import html
 import re
@@ -24,11 +24,12 @@ def fresh_pages(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def rows(page: str) -> list[str]:
-    return re.findall(r'<tr data-key="([^"]+)"><th scope="row"><div class="depth', page)
+    return re.findall(r'<tbody class="depth-\d" data-key="([^"]+)"', page)
 
 
-def tickable(page: str) -> list[str]:
-    return re.findall(r'type="checkbox" name="day" value="([^"]+)"', page)
+def not_done(page: str) -> list[str]:
+    """Return the cells whose own work is open."""
+    return re.findall(r'class="day-cell d-open" href="/days/([^"]+)"', page)
 
 
 def tick(browser: Browser, *cells: str) -> str:
@@ -62,33 +63,48 @@ def test_a_repair_holds_exactly_the_ticked_days(morning: Morning) -> None:
     morning.bad_nights(1)
     cancel_a_night(morning)
     browser = morning.browser("ann")
-    assert tickable(browser.get("/").text) == ["pay/2027-03-02", "pay/2027-03-03"]
+    assert not_done(browser.get("/").text) == ["pay/2027-03-02", "pay/2027-03-03"]
 
     browser.post("/repairs", **hidden(tick(browser, "pay/2027-03-03")))
 
     assert morning.rounds() == [["pay 3"]]
-    assert tickable(browser.get("/jobs/pay").text) == ["pay/2027-03-02"]
+    assert not_done(browser.get("/jobs/pay").text) == ["pay/2027-03-02"]
 
 
-def test_ticked_days_are_closed_with_one_note(morning: Morning) -> None:
+def test_a_closed_day_shows_its_note_and_its_follower_owes_the_day(morning: Morning) -> None:
     morning.follower("mail", "pay")
-    morning.bad_nights(3)
-    browser = morning.browser("ann")
-    ticked = ["pay/2027-03-02", "pay/2027-03-04"]
-
-    assert tickable(browser.post("/days/close", day=ticked).text) == ticked
-    assert browser.post("/days/close", day=ticked, note=" ").status == 422
-    page = browser.followed(browser.post("/days/close", day=ticked, note="paid at the bank")).text
-
-    assert "Open work closed: 2." in page
-    assert tickable(page) == ["pay/2027-03-03", "mail/2027-03-02", "mail/2027-03-04"]
-    assert "paid at the bank" in browser.get("/days/pay/2027-03-04").text
-
-
-def test_a_cause_counts_only_the_work_that_its_button_retries(morning: Morning) -> None:
     morning.bad_nights(2)
-    cancel_a_night(morning)
-    assert "Retry these 2<" in morning.browser("ann").get("/").text
+    browser = morning.browser("ann")
+
+    browser.post("/days/close", day=["pay/2027-03-02"], note="paid at the bank")
+
+    assert not_done(browser.get("/days").text) == ["pay/2027-03-03", "mail/2027-03-02"]
+    assert "paid at the bank" in browser.get("/days/pay/2027-03-02").text
+
+
+def test_the_heading_of_a_day_leads_to_the_repair_of_that_night(morning: Morning) -> None:
+    morning.daily("audit")
+    morning.bad_nights(1)
+    browser = morning.browser("ann")
+
+    def headings(path: str) -> list[str]:
+        return re.findall(r'href="/repairs/new\?([^"]+)" title="Repair 2', browser.get(path).text)
+
+    assert headings("/") == headings("/days") == ["day=2027-03-02"]
+    assert headings("/jobs/pay") == headings("/days?search=pay") == ["day=pay/2027-03-02"]
+    assert 'id="repair-all" href="/repairs/new"' in browser.get("/days").text
+    assert 'id="repair-all" href="/repairs/new?job=pay"' in browser.get("/days?job=pay").text
+
+
+def test_a_search_finds_a_job_beyond_the_first_page(morning: Morning, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stage5_ops.automation.open_work.days.console.pages.PAGE_SIZE", 1)
+    morning.daily("vat", task=PLAIN, title="Monthly Tax File")
+    browser = morning.browser("ann")
+
+    assert rows(browser.get("/days").text) == ["pay"]
+    assert rows(browser.get("/days?search=file+tax").text) == ["vat"]
+    assert "No job in the table has these words" in browser.get("/days?search=<b>").text
+    assert 'id="repair-all"' not in browser.get("/days").text
 
 
 def test_deleting_a_paused_job_mentions_its_left_out_days(morning: Morning) -> None:
@@ -102,8 +118,8 @@ def test_deleting_a_paused_job_mentions_its_left_out_days(morning: Morning) -> N
 def test_no_tick_plans_nothing(morning: Morning) -> None:
     morning.bad_nights(1)
     browser = morning.browser("ann")
-    assert "Tick the days" in browser.followed(browser.post("/repairs/new", **{"ticked-days": "yes"})).text
-    assert "nothing to retry" in tick(browser, "pay/2027-03-01")
+    assert "No row was ticked" in browser.followed(browser.post("/repairs/new", **{"ticked-days": "yes"})).text
+    assert 'name="keys"' not in tick(browser, "pay/2027-03-01")
 
 
 def test_a_follower_that_is_ticked_with_its_job_runs_once(morning: Morning) -> None:
@@ -142,19 +158,20 @@ def test_the_pages_lead_to_all_jobs_and_to_earlier_days(morning: Morning, monkey
     first = browser.get("/days").text
     assert sorted(rows(first) + rows(follow(browser, first, "next"))) == ["audit", "pay"]
     earlier = follow(browser, browser.get("/days?job=pay").text, "earlier")
-    assert tickable(earlier) == ["pay/2027-03-02"]
+    assert not_done(earlier) == ["pay/2027-03-02"]
     assert 'id="later"' not in follow(browser, earlier, "later")
 
 
 @pytest.mark.parametrize("who", ["vera", "rita"])
-def test_viewers_and_runners_see_the_days_without_ticks(morning: Morning, who: str) -> None:
+def test_viewers_and_runners_see_the_days_without_links_to_repairs(morning: Morning, who: str) -> None:
     morning.bad_nights(1)
     browser = morning.browser(who)
     assert rows(browser.get("/").text) == ["pay"]
     for path in ("/", "/days", "/days/pay/2027-03-02"):
         page = browser.get(path).text
         assert "Not done" in page
-        assert 'name="day"' not in page
+        assert "/repairs/new" not in page
+        assert "/days/close" not in page
 
 
 def test_a_wrong_address_is_refused(morning: Morning) -> None:
@@ -162,3 +179,11 @@ def test_a_wrong_address_is_refused(morning: Morning) -> None:
     assert browser.get("/days/ship/2027-03-02").status == 404
     for path in ("/days?page=0", "/days?until=soon", "/days?until=0001-01-14", "/days/pay/9999-12-31"):
         assert 400 <= browser.get(path).status < 500, path
+
+
+@pytest.mark.parametrize("who", ["vera", "rita"])
+def test_viewers_and_runners_read_the_end_of_the_output_in_a_cell(morning: Morning, who: str) -> None:
+    morning.bad_nights(1)
+    page = morning.browser(who).get("/days/pay/2027-03-02").text
+    assert "exit code 1" in page
+    assert f'tabindex="0">{PLAIN["content"]}</pre>' in page

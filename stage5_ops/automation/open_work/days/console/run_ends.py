@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from common.domain.errors import DtsError
+from common.domain.task import Task
 from common.features.queries.answers import TaskDocument
 from common.features.queries.documents import task_document
 from common.service.tasks import TaskService
@@ -15,7 +16,7 @@ from stage5_ops.base.step_names import step_label
 from stage5_ops.history.runs.cause import find_cause
 
 LAST_LINES = 8
-LAST_CHARACTERS = 2000
+LAST_BYTES = 4096
 MOST_READ = 24
 """How many runs of one cell are read. The others have only their links."""
 FEW_PIECES = 3
@@ -27,13 +28,8 @@ class RunEnd:
     """The task of a run, or the task of a workflow that failed first."""
 
     task: TaskDocument
+    last_lines: str
     step: str = ""
-
-    @property
-    def last_lines(self) -> str:
-        """They come from the task's result, in which its agent has masked the secrets."""
-        text = render_plain((self.task["result"] or "")[-8 * LAST_CHARACTERS :]).rstrip()
-        return "\n".join(text.split("\n")[-LAST_LINES:])[-LAST_CHARACTERS:]
 
 
 def read_ends(service: TaskService, pieces: Sequence[DayWork]) -> dict[str, RunEnd]:
@@ -53,9 +49,21 @@ def _read_end(service: TaskService, run: WorkRun) -> RunEnd | None:
         task = service.get(run["taskId"])
         # After its retention, another run may have got the same id.
         is_same = task and (task.job.number if task.job else None) == run["number"]
-        return RunEnd(task_document(task)) if task and is_same else None
+        return RunEnd(task_document(task), _last_lines(service, task)) if task and is_same else None
     workflow = service.workflow_steps(run["workflowId"])
-    cause = workflow and find_cause(workflow["steps"], service.workflow_steps, lambda _: None, step_label)
+    cause = find_cause(workflow["steps"] if workflow else [], service.workflow_steps, lambda _: None, step_label)
     if cause and (task := service.get(cause.task_id)):
-        return RunEnd(task_document(task), cause.step)
+        return RunEnd(task_document(task), _last_lines(service, task), cause.step)
     return None
+
+
+def _last_lines(service: TaskService, task: Task) -> str:
+    """Return the end of a task's output as plain text. Its agent has masked the secrets."""
+    text = ""
+    if task.attempt:
+        with suppress(DtsError):
+            text = service.read_log(task.task_id, task.attempt, -LAST_BYTES, LAST_BYTES + 1).read_as("").text
+    # The log can arrive after the result, and can be deleted before it.
+    if not text and task.result:
+        text = task.result.output[-LAST_BYTES:]
+    return "\n".join(render_plain(text).rstrip().split("\n")[-LAST_LINES:])
