@@ -43,12 +43,13 @@ def submit(visit: PageRequest) -> Response:
     """Close the ticked work of this page, or show it for the ticked rows of a plan."""
     if "shown" in request.form:
         return _close_ticked(visit)
+    form_page = safe_return_path(page_address())
     rows = " ".join(request.form.getlist("keys")).split()
     if keys := ["/".join(row.split("/")[:2]) for row in rows]:
-        return _page(visit, keys, "/", ticked=keys)
+        return _page(visit, keys, form_page, ticked=keys)
     if cells := request.form.getlist("day")[:MOST_OPEN]:
         return _close_cells(visit, cells)
-    return visit.then(safe_return_path(page_address()), FlashMessage("work.none-ticked", "note"))
+    return visit.then(form_page, FlashMessage("work.none-ticked", "note"))
 
 
 def close_of_job(visit: PageRequest) -> Response:

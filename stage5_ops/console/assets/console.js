@@ -240,19 +240,16 @@ const tickAll = () => {
 // tick with theirs, and can't have one without them.
 const tickFollowers = () => {
   const ticked = new Set();
-  for (const box of document.querySelectorAll("#closing .tick input")) {
+  const boxes = document.querySelectorAll("#closing .tick input");
+  for (const box of boxes) {
     const [key, ...leaders] = box.value.split(" ");
     const isFree = leaders.every((leader) => ticked.has(leader));
     if (!isFree || box.disabled) box.checked = isFree;
     box.disabled = !isFree;
     if (box.checked) ticked.add(key);
   }
-};
-
-// In the table of days, the tick of a column stands for those below it.
-const tickColumn = ({ target }) => {
-  if (!target.dataset.column) return;
-  for (const box of target.form.querySelectorAll(`td[data-key="${target.dataset.column}"] input`)) box.checked = target.checked;
+  const all = document.querySelector("#closing [data-all] input");
+  if (all) all.checked = ticked.size === boxes.length;
 };
 
 // A status is chosen with one click.
@@ -331,7 +328,6 @@ document.addEventListener("fresh", tickAll);
 document.addEventListener("change", choose);
 document.addEventListener("change", tickFollowers);
 addEventListener("pageshow", tickFollowers);
-document.addEventListener("change", tickColumn);
 document.addEventListener("input", chooseDay);
 document.addEventListener("input", dropResult);
 document.addEventListener("keydown", moveInMarks);
