@@ -63,6 +63,7 @@ MADE = (
     "run.",
     "notifications.",
     "board.",
+    "work.paused",
     "join.",
     "severity.",
     *("approvals.by.", "approvals.state.", "approvals.done."),
