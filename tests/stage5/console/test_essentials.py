@@ -54,7 +54,7 @@ def test_a_failed_run_has_its_error_then_its_description_and_folds_the_rest(flow
     page = browser.get(f"/tasks/{run}").text
     description = '&lt;b&gt;See <a href="https://wiki.example/pay"'
     assert page.index("the disk is full") < page.index("exit code 1") < page.index(description)
-    assert re.findall(r'<summary><h2 id="(\w+)', page) == ["attempts", "why", "history"]
+    assert re.findall(r'<summary><h2 id="(\w+)', page) == ["attempts", "why", "asked", "history"]
 
 
 @pytest.mark.parametrize(

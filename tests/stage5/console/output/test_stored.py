@@ -62,6 +62,7 @@ def test_a_text_is_found_where_a_huge_line_is_split(page: OutputPage, backend: A
     page.search("needle", "1 / 1")
     assert page.run(CURRENT_MATCH) == "needle"
     assert len(page.text("#log")) < 100_000
+    page.click(".log-more")
     page.click("[data-tool=wrap]")
     page.click("[data-tool=next]")
     assert page.run(CURRENT_MATCH) == "needle"
@@ -117,6 +118,7 @@ def test_a_copy_includes_the_lines_that_are_not_drawn(page: OutputPage, backend:
     keys = ActionChains(page.chrome).key_down(Keys.SHIFT).click(page.row("line 4990")).key_up(Keys.SHIFT)
     keys.key_down(Keys.CONTROL).send_keys("c").key_up(Keys.CONTROL).perform()
     assert page.waits_for("window.copied") == text[text.index("\nline 101") : text.index("\nline 4991")]
+    page.click(".log-more")
     page.click("[data-tool=copy]")
     assert page.run("return copied") == text
 
