@@ -88,8 +88,8 @@ class ChangedParams:
                 if differing := self._doubtful_names(item, run.params):
                     has_other_success = True
                     english = "{} succeeded for this day with {}; this has {}. Check whether that was the same work."
-                    values = (_as_pairs(params, differing) for params in (run.params, item.params))
-                    yield phrase("repairs.other-values", english, name, *values)
+                    theirs = _as_pairs(run.params, differing)
+                    yield phrase("repairs.other-values", english, name, theirs, _as_pairs(item.params, differing))
             elif run.ref.kind == "workflow" and (item.never_ran or run.number < item.number) and not run.from_step:
                 english = "{} ran earlier for the same dates, and may have done some of the steps. Check it first."
                 yield phrase("repairs.earlier-run", english, name)

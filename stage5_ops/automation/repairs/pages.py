@@ -13,7 +13,7 @@ from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.closing_pages import CLOSING_PAGES
 from stage5_ops.automation.repairs.documents import RepairSummary
 from stage5_ops.automation.repairs.operations import StoreRepairs
-from stage5_ops.automation.repairs.plan_page import show_plan, start
+from stage5_ops.automation.repairs.plan_pages import show_plan, start
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 

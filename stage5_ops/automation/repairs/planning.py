@@ -29,7 +29,7 @@ from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.repeated import repeated_step, repeats_of
 from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
-from stage5_ops.automation.repairs.work_index import Entry, WorkIndex, WorkKey
+from stage5_ops.automation.repairs.work_index import Entry, WorkIndex, WorkKey, key_of
 from stage5_ops.base.runs import RunRef
 
 MOST_ITEMS = 1000
@@ -75,8 +75,8 @@ class Planner:
 
     def plan_chosen(self, choices: Collection[str], *, followers: bool) -> RepairPlan:
         """Plan exactly the open work with these names. Work that is not open, or not the caller's, is ignored."""
-        plan = _empty_plan()
-        return self._filled(plan, self._first(self._work.named(choices), plan), followers=followers)
+        wanted = self._work.read(sorted(set(map(key_of, choices))))
+        return self._filled(_empty_plan(), wanted, followers=followers)
 
     def work_list(
         self, jobs: Sequence[str], runs: Sequence[RunRef], only: Collection[str] | None, *, followers: bool
@@ -88,7 +88,9 @@ class Planner:
         entries = self._entries(jobs, runs) if only is None else self._work.named(only)
         wanted: dict[WorkKey, OpenWork] = {}
         plan = _empty_plan(self._choose_runs(runs, wanted))
-        wanted |= self._first(sorted(entries, key=lambda entry: not entry.is_certain), plan)
+        entries.sort(key=lambda entry: not entry.is_certain)
+        wanted |= self._work.read([entry.key for entry in entries[:MOST_ITEMS]])
+        plan["more"] = len(entries[MOST_ITEMS:])
         origins = read_origins(self._store, wanted.values())
         return WorkList(plan=self._filled(plan, wanted, followers=followers), origins=origins)
 
@@ -99,11 +101,6 @@ class Planner:
             if job_id not in own or not (self._chains.job(job_id) or self._schedule(job_id)):
                 raise InvalidJob(phrase("repairs.no-job", "there is no job or schedule {}", repr(job_id)))
         return self._work.entries(jobs if jobs or runs else self._work.job_ids(all_reasons=True))
-
-    def _first(self, entries: Sequence[Entry], plan: RepairPlan) -> dict[WorkKey, OpenWork]:
-        """Read as many as one repair takes, and count the others in the plan."""
-        plan["more"] += len(entries[MOST_ITEMS:])
-        return self._work.read([entry.key for entry in entries[:MOST_ITEMS]])
 
     def _may_take(self, entry: Entry, choose: Collection[str]) -> bool:
         may_be_superseded = "superseded" in choose and self._rule(entry.key[0])["repair"] == "last"

@@ -29,7 +29,7 @@ from stage5_ops.automation.jobs.console.lookup import jobs_titled
 from stage5_ops.automation.jobs.console.questions import ask_before_retry, operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.repairs.closing_pages import after_cancel
-from stage5_ops.automation.repairs.plan_page import show_plan_of_runs
+from stage5_ops.automation.repairs.plan_pages import show_plan_of_runs
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute

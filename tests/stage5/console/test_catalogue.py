@@ -20,6 +20,7 @@ MADE = (
     *("days.state.", "days.reason.", "days.why.", "work.rule-", "work.because-", "work.change-"),
     *("work.superseded", "work.cancelled", "work.missed", "work.not-started", "work.unknown"),
     "work.schedule-",
+    *("repairs.group.", "repairs.now-", "work.paused"),
     "bundle.action.",
     *("audit.did.", "audit.one.", "audit.many.", "audit.why.", "download."),
     "files.all.",

@@ -17,7 +17,7 @@ from stage5_ops.automation.pauses.console.forms import (
 from stage5_ops.automation.pauses.console.operations import StorePausePages
 from stage5_ops.automation.pauses.console.schedules import change_schedules
 from stage5_ops.automation.pauses.operations import StorePauses
-from stage5_ops.automation.repairs.plan_page import offer_plan
+from stage5_ops.automation.repairs.plan_pages import offer_plan
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 
 

@@ -43,6 +43,8 @@ def backend(nights: Nights) -> ConsoleBackend:
 def hidden(page: str) -> dict[str, str]:
     """Return the hidden fields of a page, and the ticked rows of a plan."""
     fields = re.findall(r'type="hidden" name="([^"]+)" value="([^"]*)"', page)
+    # As in a browser with scripts, only the ticks of rows count.
+    fields = [field for field in fields if field[0] != "ticked-group"]
     if keys := re.findall(r'name="keys" value="([^"]+)" checked', page):
         fields.append(("keys", " ".join(keys)))
     return {name: html.unescape(value) for name, value in fields}
@@ -72,15 +74,14 @@ def test_a_repair_says_that_it_was_joined_and_what_stays_open(nights: Nights, br
     assert "still have open work: 1" in browser.followed(joined).text
 
 
-def test_an_unticked_row_stays_unticked_and_does_not_run(nights: Nights, browser: Browser) -> None:
+def test_an_unticked_row_does_not_run(nights: Nights, browser: Browser) -> None:
     nights.fail("pay", MONDAY)
     nights.miss("pay", TUESDAY, TUESDAY)
     nights.undone()
     form = hidden(browser.get("/repairs/new").text) | {"keys": ""}
     assert "No row was ticked" in browser.followed(browser.post("/repairs", **form)).text
 
-    plan = browser.post("/repairs", **form, choose="missed").text
-    assert "Nothing has started yet" in plan
+    plan = browser.get(f"/repairs/new?day=pay/{TUESDAY}").text
     assert len(repair(nights, browser, plan)) == 1
     assert nights.undone() == [f"pay {MONDAY} failed"]
 
@@ -90,7 +91,7 @@ def test_removing_a_job_names_its_open_work(nights: Nights, browser: Browser) ->
     assert 'id="delete" name="ask"' in browser.get("/jobs/pay/definition").text
     assert "open work" not in browser.post("/jobs/sync/delete", revision="1", ask="1").text
     question = browser.post("/jobs/pay/delete", revision="1", ask="1").text
-    assert "This job has open work: 1." in question
+    assert "Missing runs of this job: 1." in question
     assert f"day={MONDAY}" in question
     assert nights.owed() == [f"pay {MONDAY}"]
     assert f"pay#1 {MONDAY}" in browser.followed(browser.post("/jobs/pay/delete", **hidden(question))).text
@@ -152,7 +153,7 @@ def test_a_bulk_retry_runs_each_open_work_once(nights: Nights, browser: Browser,
     chosen = {"task": pays + syncs} if ticked else {"all": "runs", "query": "status=FAILED"}
     plan = browser.post("/tasks/retry", **chosen).text
     assert nights.ready() == []
-    assert "Left out: 3" in plan
+    assert plan.count('class="why-not"') == 3
     assert repair(nights, browser, plan) == [pays[1], syncs[2]]
 
 
@@ -216,7 +217,7 @@ def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: Co
         assert not re.search("/repairs/new|/close", page)
 
 
-def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Nights, browser: Browser) -> None:
+def test_pages_name_the_work_that_a_pause_has_left_out(nights: Nights, browser: Browser) -> None:
     nights.nightly("report", params=DAY)
     nights.fail("pay", MONDAY)
     for job_id in ("pay", "report"):
@@ -224,15 +225,11 @@ def test_one_click_closes_what_a_pause_has_left_out_but_no_failed_day(nights: Ni
         (pause,) = nights.pauses.pauses()["pauses"]
         resumed = browser.post(f"/pauses/{pause['pauseId']}/resume", all="yes")
         assert f"day={TUESDAY}" in browser.followed(resumed).text
-    for path in ("/jobs/report", "/jobs/report/close", "/repairs/new?cause=paused"):
-        assert "due during a pause</small>" in browser.get(path).text
-    for path in ("/jobs/report",):
-        assert "(ann: upgrade)" in browser.get(path).text
+    assert "Due during a pause</b>" in browser.get("/repairs/new?cause=paused").text
+    closing = browser.get("/jobs/report/close").text
+    assert "due during a pause</small>" in closing
+    assert "(ann: upgrade)" in closing
     assert 'href="/repairs/new?cause=paused"' in browser.get(f"/pauses/{pause['pauseId']}").text
-
-    browser.post("/repairs/decline", **hidden(browser.get("/repairs/new").text))
-
-    assert nights.owed() == [f"pay {MONDAY}"]
 
 
 def test_pages_show_the_kind_of_a_job_and_its_undone_days(nights: Nights, browser: Browser) -> None:
@@ -244,8 +241,9 @@ def test_pages_show_the_kind_of_a_job_and_its_undone_days(nights: Nights, browse
     browser.post(f"/tasks/{nights.fire('pay', WEDNESDAY)}/cancel", note="holiday")
 
     assert nights.undone() == [f"pay {MONDAY} missed", f"pay {TUESDAY} cancelled"]
-    for path in ("/jobs/pay", "/jobs/pay/close"):
-        assert {"missed", "cancelled"} <= set(re.findall("<small>(.*?)</small>", browser.get(path).text))
+    assert {"missed", "cancelled"} <= set(re.findall("<small>(.*?)</small>", browser.get("/jobs/pay/close").text))
+    for day, reason in ((MONDAY, "missed"), (TUESDAY, "cancelled")):
+        assert re.search(f'{day}: [^"]*{reason}', browser.get(f"/days?job=pay&until={TUESDAY}").text)
     assert "To change that, write <code>repair: last</code>" in browser.get("/jobs/pay").text
 
 

@@ -19,7 +19,7 @@ both_shapes = pytest.mark.parametrize("shape", [{}, {"workflow": {"tasks": {"a":
 @pytest.fixture
 def large_resume(nights: Nights, monkeypatch: pytest.MonkeyPatch) -> str:
     """The path that ends a pause whose jobs don't fit into a URL. Another job has left-out work too."""
-    monkeypatch.setattr("stage5_ops.automation.repairs.plan_page.LONGEST_QUERY", 1)
+    monkeypatch.setattr("stage5_ops.automation.repairs.plan_pages.LONGEST_QUERY", 1)
     nights.nightly("retired", params=DAY)
     nights.leave_out("retired", MONDAY)
     nights.pauses.resume_jobs(["retired"], "", "ann")

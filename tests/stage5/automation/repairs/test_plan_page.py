@@ -1,6 +1,7 @@
 """The console lists all missing runs by their causes, and starts exactly what it has shown for the ticked ones."""
 
 from typing import Any
+from unittest.mock import create_autospec
 
 import pytest
 from redis import Redis
@@ -119,6 +120,15 @@ def test_the_ticked_rows_can_be_closed_instead(nights: Nights, browser: Browser)
     assert repaired(nights) == []
 
 
+def test_the_form_of_an_earlier_release_still_closes_the_days_of_a_pause(nights: Nights, browser: Browser) -> None:
+    fail(nights, "pay", MONDAY)
+    nights.leave_out("pay", TUESDAY)
+    nights.pauses.resume_jobs(["pay"], "", "ann")
+    assert PlanForm.at(browser).groups()["Due during a pause"] == [f"[x] pay {TUESDAY}"]
+    browser.post("/repairs/decline", work=f"pay {nights.open()[1]['workId']};")
+    assert nights.owed() == [f"pay {MONDAY}"]
+
+
 @pytest.fixture
 def open_follower(nights: Nights) -> None:
     """The mail of Monday has failed, and so has a later payout for that day."""
@@ -213,7 +223,7 @@ def test_a_region_that_can_not_run_has_the_warning_too(nights: Nights, browser: 
 
     assert plan.groups()[DOUBTFUL] == [f"- payout {TUESDAY} eu"]
     assert "this has batch=500" in plan.row_text(TUESDAY)
-    assert "a follower would repeat the work of receipt#1 Repair without followers" in plan.row_text(TUESDAY)
+    assert "a follower would repeat the work of receipt#1 Repair · Without its followers" in plan.row_text(TUESDAY)
     assert "--" not in plan.text
 
 
@@ -250,16 +260,15 @@ def test_a_full_plan_reads_only_what_it_takes_and_counts_the_rest(
     nights.store.cancel([nights.fire("pay", MONDAY)], "ann")
     fail(nights, "report", TUESDAY)
     monkeypatch.setattr("stage5_ops.automation.repairs.planning.MOST_ITEMS", 3)
-    read: list[object] = []
-    decode = WorkIndex._decode_work
-    monkeypatch.setattr(WorkIndex, "_decode_work", lambda *given: read.append(given) or decode(*given))
+    decode = create_autospec(WorkIndex._decode_work, side_effect=WorkIndex._decode_work)
+    monkeypatch.setattr(WorkIndex, "_decode_work", decode)
 
     page = PlanForm.at(browser)
 
     assert page.groups() == {DOWN: [f"[x] report {TUESDAY}"], "Missed": ["[] pay 2026-05-01", "[] pay 2026-05-02"]}
     assert "Missing runs: 33." in page.text
     assert "30 more remain" in page.text
-    assert len(read) == 3
+    assert decode.call_count == 3
     repairs = StoreRepairs.on(nights.service)
     plan = repairs.plan_repair(choose=["cancelled"])
     assert [work["params"]["day"] for work in plan["runs"]] == [MONDAY, TUESDAY]

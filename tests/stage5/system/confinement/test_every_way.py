@@ -100,6 +100,7 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
         keys = [f"{job}/d0//1/0" for job in ids["job"]]
         known |= {"jobs": [ids["job"]], "runs": [named], "work": [keys], "one_at_a_time": [False], "repair_id": ["a"]}
         known |= {"choices": [[f"{job}/d0" for job in ids["job"]]]}
+        known |= {"only": [None, *known["choices"]], "followers": [True]}
     parameters = operation.signature.parameters.values()
     unknown = [one.name for one in parameters if one.default is Parameter.empty and one.name not in known]
     assert not unknown, f"add values for these parameters of {operation.name} to `arguments`"

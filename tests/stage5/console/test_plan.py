@@ -1,0 +1,40 @@
+"""In a browser, the tick of a group stands for its rows, and the button says how many runs start."""
+
+import pytest
+from selenium.webdriver import Chrome, Keys
+
+from dts_tools.lab.until import until
+from stage5_ops.automation.repairs.store import RepairStore
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
+from tests.stage5.console.conftest import ConsoleBackend, MakeApi
+from tests.stage5.console.page import Page
+
+pytestmark = pytest.mark.long
+
+
+def test_a_group_is_ticked_without_one_of_its_rows(chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend) -> None:
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY)
+    nights.miss("pay", "2026-05-01", "2026-05-20")
+    nights.undone()
+    nights.fail("pay", MONDAY)
+    Page(chrome, make_api()).open("/repairs/new")
+    start = chrome.find_element("id", "start")
+    missed = chrome.find_element("css selector", "[data-kind=missed]")
+    group, first, *_ = missed.find_elements("css selector", "input[type=checkbox]")
+    assert start.text == "Start 1 run"
+    assert not first.is_displayed()
+
+    group.click()
+    group.send_keys(Keys.ENTER)
+    assert start.text == "Start 21 runs"
+    missed.find_element("css selector", "summary").click()
+    first.click()
+    assert start.text == "Start 20 runs"
+    assert group.get_property("indeterminate")
+    start.click()
+
+    repairs = RepairStore(nights.store)
+    until(repairs.running)
+    (repair,) = repairs.running()
+    assert (repair.count, repair.item(0).params) == (20, {"day": "2026-05-02"})
