@@ -9,7 +9,6 @@ from urllib.parse import urlsplit
 
 from flask import Response, request
 from jinja2 import Environment
-from markupsafe import escape
 
 from common.domain.errors import DtsError
 from common.domain.rights import EVERYWHERE, Grant, Rights
@@ -169,11 +168,8 @@ class PageRequest:
         shown |= {"stuck_jobs": why_stuck(problems, "jobs"), "stuck_schedules": why_stuck(problems, "schedules")}
         shown["update"] = LIVE in request.headers
         self.shareable = LIVE in request.headers and bool(values.get("live"))
-        shown["here"] = page_address
+        shown["form_page"] = page_address() if request.method == "POST" else ""
         text = self.console.pages.get_template(template).render(shown | values)
-        if request.method == "POST":
-            # console.js puts this address into the browser's history, in place of the POST.
-            text = text.replace("<head>", f'<head><link rel="canonical" href="{escape(page_address())}">', 1)
         return Response(text.encode(errors="replace"), status, content_type="text/html; charset=utf-8")
 
     def overview(self) -> FullOverview:

@@ -36,7 +36,7 @@ def open_left_out(store: TaskStore, job_id: str) -> None:
         left_out = note.decode()
         try:
             if isinstance(left_out, LeftOutFollower):
-                notes.open(note, _owed_by_follower(store, job_id, left_out))
+                notes.open(note, owed_by_follower(store, job_id, left_out))
             else:
                 notes.open(note, owed_in_note(store, job_id, left_out))
         except Rejected as error:
@@ -44,7 +44,8 @@ def open_left_out(store: TaskStore, job_id: str) -> None:
             log.debug("the left-out work of %s can't be opened yet: %s", job_id, error)
 
 
-def _owed_by_follower(store: TaskStore, job_id: str, left_out: LeftOutFollower) -> Owed:
+def owed_by_follower(store: TaskStore, job_id: str, left_out: LeftOutFollower) -> Owed:
+    """Return the run that a follower owes, because a run of its leader has not started it."""
     end = RunEnd.parse(left_out.ended)
     revision = find(stored_jobs(store), job_id)
     given = json.loads(left_out.given) if left_out.given else _given_by_leader(revision, end)

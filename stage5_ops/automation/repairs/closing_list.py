@@ -15,7 +15,7 @@ from common.features.stage5.jobs.parameter_values import Value
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.gaps.left_out_store import LeftOutFollower, OwedRun
-from stage5_ops.automation.gaps.opening import _owed_by_follower
+from stage5_ops.automation.gaps.opening import owed_by_follower
 from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.open_work.model import OpenWork, dates_in, days_of
 from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
@@ -153,7 +153,7 @@ class ClosingList:
             "planned": leader["plannedAt"],
             "lineage": json.dumps({"jobs": [leader["jobId"]]}),
         }
-        return _owed_by_follower(self._store, job_id, LeftOutFollower("", json.dumps(ended))).runs[0]
+        return owed_by_follower(self._store, job_id, LeftOutFollower("", json.dumps(ended))).runs[0]
 
     def _is_newer(self, job_id: str, leader: Piece) -> bool:
         """A follower owes no work that was open before it existed."""

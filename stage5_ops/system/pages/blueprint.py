@@ -69,7 +69,15 @@ from stage5_ops.console.live import LOOK, SINCE, follow
 from stage5_ops.console.manual_hints import spell_hints
 from stage5_ops.console.menu import Menu
 from stage5_ops.console.names import caller_name, with_job_title
-from stage5_ops.console.page_request import LIVE, Console, FlashMessage, PageRequest, PageRoute, redirect_to
+from stage5_ops.console.page_request import (
+    LIVE,
+    Console,
+    FlashMessage,
+    PageRequest,
+    PageRoute,
+    page_address,
+    redirect_to,
+)
 from stage5_ops.console.page_versions import PageVersions
 from stage5_ops.console.render_cache import RenderCache
 from stage5_ops.console.security import (
@@ -254,7 +262,7 @@ def _templates() -> Environment:
         "languages": LANGUAGES,
         "main_menu": Menu(PAGES, RUNNER_PAGES),
         "asset": assets.path_of,
-        "here": _current_url,
+        "here": page_address,
         "origin": origin,
         "lost": is_lost,
         "took": seconds_between,
@@ -277,10 +285,6 @@ def _run_title(given: Run | Mapping[str, Any]) -> str:
     """Return the title of a run or of its document, with the title of its job in place of the job's id."""
     run = given if isinstance(given, Run) else Run.of(given)
     return f"{_job_title(run.job_id)} #{run.number}" if run.job_id and run.number else run.title
-
-
-def _current_url() -> str:
-    return request.full_path.rstrip("?") if request.method == "GET" else "/"
 
 
 def _handle_errors(blueprint: Blueprint, console: Console) -> None:
