@@ -40,7 +40,9 @@ from stage5_ops.console.page_request import FlashMessage, PageRequest
 
 RUNS, CALLS = 200, 5
 """How many runs are evaluated, and with how many calls tasks of one name are looked for."""
-LISTED = 15
+FIRST_LISTED = 12
+LISTED = 20
+"""The page opens with few runs. It lists more for somebody who asks for older ones, or for those of a day."""
 MARKS = 10
 """How many runs of each job the list of jobs shows."""
 
@@ -141,7 +143,8 @@ def _show(visit: PageRequest, job: JobDocument | None, form: RunForm | None, sta
     job_id, cursor, day = id_of(visit), request.args.get("cursor", "")[:300], _asked_day()
     try:
         newest, _ = _runs(visit, RUNS)
-        listed, older = _runs_of_day(visit, job, day, cursor) if day else _runs(visit, LISTED, cursor)
+        limit = LISTED if cursor else FIRST_LISTED
+        listed, older = _runs_of_day(visit, job, day, cursor) if day else _runs(visit, limit, cursor)
     except Unavailable:
         if request.method == "GET" and (job is None or cursor or day):
             raise

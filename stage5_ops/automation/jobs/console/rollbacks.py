@@ -30,7 +30,7 @@ class StoreRollbacks(Operations):
             steps[step_name(task.name)].append(task)
         results = []
         for name, machines in steps.items():
-            reached = stored.each.get(name, {}).get("reached")
+            reached = stored.each.get(name, {}).get("reached", "")
             undone = [task for step in (*machines[0].undoes, reached) for task in steps.get(step, ())]
             # Without that warning, a skipped rollback had nothing to undo.
             needed = [task for task in machines if task.when == "failure" and not task.skipped]
