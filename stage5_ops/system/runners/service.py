@@ -48,7 +48,7 @@ log = logging.getLogger("dts.runners")
 
 _UNCHANGED = frozenset({
     "job_run", "usual_seconds", "runs_of_day", "late_runs", "progress", "read_log", "read_tail",
-    "job_steps", "cancel", "cancel_workflow",
+    "job_steps", "is_rolled_back", "cancel", "cancel_workflow",
     "job_titles", "job_is_paused",
     "artifacts", "artifacts_of", "artifact", "artifact_data",
     "planned_runs",

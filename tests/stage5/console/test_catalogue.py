@@ -21,6 +21,7 @@ MADE = (
     *("work.superseded", "work.cancelled", "work.missed", "work.not-started", "work.unknown"),
     "work.schedule-",
     *("repairs.group.", "repairs.now-", "work.paused"),
+    *("home.runs-missing-", "home.problems-", "home.failing-", "home.behind-", "home.failed-"),
     "bundle.action.",
     *("audit.did.", "audit.one.", "audit.many.", "audit.why.", "download."),
     "files.all.",

@@ -24,6 +24,8 @@ LARGEST = 100_000
 PICTURES = {
     "jobs": ("/jobs", "en", "light"),
     "overview": ("/", "en", "light"),
+    "plan": ("/repairs/new", "en", "light"),
+    "job": ("/jobs/payout", "en", "light"),
     "run": ("/jobs/release/runs/2", "en", "light"),
     "editor-dark": ("/jobs/release/edit", "en", "dark"),
     "overview-zh": ("/", "zh-CN", "light"),
