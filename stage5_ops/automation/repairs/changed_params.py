@@ -95,10 +95,10 @@ class ChangedParams:
                 yield phrase("repairs.earlier-run", english, name)
         if has_other_success and (names := self._once_names(item.job_id)):
             english = (
-                "So that dts can tell in future, add `{}` to the job {}, "
-                "and remove from that line the parameters that don't say which work a run does."
+                "To let dts decide this in future, give the job {} the field `once`, "
+                "with only those of its parameters that say which work a run does. It has: {}."
             )
-            yield phrase("repairs.use-once", english, f"once: [{', '.join(names)}]", item.job_id)
+            yield phrase("repairs.use-once", english, item.job_id, ", ".join(names))
 
     def _doubtful_names(self, item: Item, done: Params) -> list[str]:
         """Return the parameters in which a success differs from this work; none if it is certainly other work."""

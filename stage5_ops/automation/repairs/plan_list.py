@@ -40,6 +40,11 @@ class Row:
         return doubts_of(self.work)
 
     @property
+    def other_runs(self) -> list[str]:
+        """The runs that its doubts are about, like `payout#10`."""
+        return [str(values_of(doubt)[0]) for doubt in self.doubts if id_of(doubt) != "repairs.maybe-done"]
+
+    @property
     def notes(self) -> list[str]:
         """Its other notes. Its group says why it has to be chosen, except for the advice about superseded work."""
         notes = []
@@ -105,6 +110,8 @@ def grouped(listed: WorkList, chosen: Collection[str]) -> list[Group]:
         is_small = len(group.rows) <= LARGEST_OPEN_GROUP
         group.is_open = len(in_order) == 1 and len(group.rows) <= LINES_ON_SCREEN
         group.is_open |= is_small and (lines <= lines_left or group.kind == DOUBTFUL or not group.runnable)
+        # A folded group would take as much room, and hide which day its tick starts.
+        group.is_open |= len(group.rows) == 1 and len(in_order) <= LINES_ON_SCREEN
         lines_left -= lines if group.is_open else 0
     return in_order
 

@@ -17,6 +17,9 @@
     start.textContent = withCount(ticked.length === 1 ? start.dataset.one : start.dataset.many, ticked.length);
     start.disabled = ticked.length === 0;
     document.getElementById("close").disabled = ticked.length === 0;
+    const unticked = document.getElementById("unticked");
+    const left = rowsIn(form).length - ticked.length;
+    unticked.textContent = left ? withCount(unticked.dataset.text, left) : "";
     const followers = ticked.reduce((sum, row) => sum + Number(row.dataset.followers), 0);
     const then = document.getElementById("then");
     then.textContent = followers && !form.elements.followers.checked ? withCount(then.dataset.text, followers) : "";

@@ -71,7 +71,7 @@ def test_a_repair_says_that_it_was_joined_and_what_stays_open(nights: Nights, br
     joined = browser.post("/repairs", **hidden(plan))
     assert "already under way" in browser.followed(joined).text
     repair(nights, browser, plan)
-    assert "still have open work: 1" in browser.followed(joined).text
+    assert "still have missing runs: 1" in browser.followed(joined).text
 
 
 def test_an_unticked_row_does_not_run(nights: Nights, browser: Browser) -> None:
@@ -139,7 +139,7 @@ def test_the_address_of_a_cause_repairs_only_its_jobs(nights: Nights, browser: B
     cause = next(iter(StoreWorkPages.on(nights.service).open_causes()["groups"]))
     link = f"/repairs/new?cause={cause}"
     assert repair(nights, browser, browser.get(link).text) == runs
-    assert "No open work has this error" in browser.followed(browser.get(link)).text
+    assert "No missing run has this error" in browser.followed(browser.get(link)).text
     nights.finish(nights.run("sync"))
     listed = re.findall('<tr data-key="([^"]+)"', browser.get("/runs?status=FAILED&retried=true").text)
     assert sorted(listed) == sorted([other, *runs])

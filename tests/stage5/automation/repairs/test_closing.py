@@ -86,7 +86,7 @@ def test_a_cell_names_both_regions_and_closes_the_chosen_one(payouts: Payouts, b
     answer = close(browser, page, CHAIN[3])
 
     assert answer.headers["Location"] == "/days"
-    assert "Open work closed: 1." in browser.followed(answer).text
+    assert "Closed: 1." in browser.followed(answer).text
     assert still_open(payouts) == ["pay eu"]
 
 
@@ -105,7 +105,7 @@ def test_a_night_is_closed_with_all_followers_in_one_step(
 
     after = browser.followed(close(browser, page, *CHAIN)).text
 
-    assert re.findall('<p class="(?:good|note)" role="status">([^<]+)</p>', after) == ["Open work closed: 6."]
+    assert re.findall('<p class="(?:good|note)" role="status">([^<]+)</p>', after) == ["Closed: 6."]
     assert still_open(payouts) == []
 
 
@@ -126,7 +126,7 @@ def test_followers_stay_if_their_leader_was_settled_meanwhile(payouts: Payouts, 
     page = browser.get(NIGHT).text
     close(browser, page, CHAIN[0])
 
-    assert "There is no open work to close" in browser.followed(close(browser, page, *CHAIN[:3])).text
+    assert "There is nothing to close" in browser.followed(close(browser, page, *CHAIN[:3])).text
     assert still_open(payouts) == ["pay us", "receipts eu"]
 
 
@@ -215,5 +215,5 @@ def test_in_a_browser_followers_get_their_ticks_with_their_leader(
     assert page.run(ticks) == [0, 0, 0, 1, 1, 1]
 
     page.type("[name=note]", "paid at the bank\n")
-    page.shows(".messages", "Open work closed: 3.")
+    page.shows(".messages", "Closed: 3.")
     assert still_open(payouts) == ["pay eu"]

@@ -46,7 +46,7 @@ def test_the_plan_prints_how_a_success_by_hand_differs(dts: Dts, backend: ApiBac
 
     for shown in (left_out, dts("retry", "--open").stdout):
         assert "pay#2 succeeded for this day with batch=50; this has batch=500." in shown
-        assert "`once: [day, batch]`" in shown
+        assert "It has: day, batch." in shown
         assert "close" not in shown
 
 

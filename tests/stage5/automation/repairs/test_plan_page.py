@@ -205,7 +205,9 @@ def test_both_regions_say_how_they_differ_from_a_payout_by_hand(nights: Nights, 
     assert sorted(plan.groups()[DOUBTFUL]) == [f"[] payout {MONDAY} eu", f"[] payout {MONDAY} us"]
     assert "payout#3 succeeded for this day with batch=50; this has batch=500." in plan.row_text("eu")
     assert "with region=eu, batch=50; this has region=us, batch=500." in plan.row_text("us")
-    assert plan.text.count("once: [day, region, batch]") == 1
+    assert "payout #3" in browser.followed_to_end(browser.get("/runs?search=payout%233")).text
+    assert plan.text.count('href="/runs?search=payout%233"') == 2
+    assert plan.text.count("It has: day, region, batch.") == 1
     assert len(StoreRepairs.on(nights.service).plan_repair()["runs"]) == 2
     plan.click_row("us")
     plan.send()
@@ -223,7 +225,7 @@ def test_a_region_that_can_not_run_has_the_warning_too(nights: Nights, browser: 
 
     assert plan.groups()[DOUBTFUL] == [f"- payout {TUESDAY} eu"]
     assert "this has batch=500" in plan.row_text(TUESDAY)
-    assert "a follower would repeat the work of receipt#1 Repair · Without its followers" in plan.row_text(TUESDAY)
+    assert "a follower would repeat the work of receipt#1 Close…Repair without followers" in plan.row_text(TUESDAY)
     assert "--" not in plan.text
 
 
