@@ -115,7 +115,7 @@ def test_a_follower_is_closed_only_with_its_tick_and_its_leader(payouts: Payouts
 
     answer = close(browser, browser.get(NIGHT).text, CHAIN[0], CHAIN[2], CHAIN[4], CHAIN[5])
 
-    assert "closed: 1. This work of its followers stays undone: receipts 2027-03-01." in browser.followed(answer).text
+    assert "Closed: 1. This work of its followers stays undone: receipts 2027-03-01." in browser.followed(answer).text
     assert still_open(payouts) == ["pay us", "receipts eu"]
     assert list(rows(browser.get("/jobs/receipts/close").text, only_ticked=True)) == CHAIN[1:3]
 

@@ -206,7 +206,7 @@ def test_both_regions_say_how_they_differ_from_a_payout_by_hand(nights: Nights, 
     assert "payout#3 succeeded for this day with batch=50; this has batch=500." in plan.row_text("eu")
     assert "with region=eu, batch=50; this has region=us, batch=500." in plan.row_text("us")
     assert "payout #3" in browser.followed_to_end(browser.get("/runs?search=payout%233")).text
-    assert plan.text.count('href="/runs?search=payout%233"') == 2
+    assert plan.text.count("Show payout#3") == 2
     assert plan.text.count("It has: day, region, batch.") == 1
     assert len(StoreRepairs.on(nights.service).plan_repair()["runs"]) == 2
     plan.click_row("us")
