@@ -25,7 +25,9 @@ for (const table of document.querySelectorAll("table")) {
   for (const head of table.tHead.checkVisibility() ? table.tHead.rows[0].cells : []) {
     if (!head.checkVisibility() || head.querySelector(".unseen")) continue;
     const [top, cell] = [head, cells[head.cellIndex]].map((one) => one.getBoundingClientRect());
-    const [side, own] = [head, cells[head.cellIndex]].map((one) => getComputedStyle(one).textAlign);
+    // A day is a box in the middle of its cell.
+    const align = (one) => (one.querySelector(".day-cell") ? "center" : getComputedStyle(one).textAlign);
+    const [side, own] = [head, cells[head.cellIndex]].map(align);
     if (top.left !== cell.left || top.bottom > cell.top + 1 || side !== own) found.push(`header ${head.innerText}`);
   }
 }
