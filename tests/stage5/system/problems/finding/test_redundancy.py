@@ -218,8 +218,13 @@ def test_the_loss_of_a_machine_is_one_message_and_its_return_one_more(group: Sen
         replica.freeze()
         sentinel.freeze()
         away = "unreachable: two.", f":{replica.port}.", f":{sentinel.port}."
+
+        def has_reported_all() -> list[tuple[str, str]]:
+            assert all(name in summary() for name in away), client.problems()
+            return messages()
+
         # After a stall, a Sentinel marks no server as down for 30 seconds.
-        until(lambda: messages() and all(name in summary() for name in away), within=120, every=0.5)
+        until(has_reported_all, within=120, every=0.5)
         for shown in (first.succeeds("status", "--data", first.data, code=1), first.run("doctor").stdout):
             assert all(name in shown for name in away), shown
         replica.thaw()
