@@ -71,7 +71,7 @@ def test_a_repair_says_that_it_was_joined_and_what_stays_open(nights: Nights, br
     joined = browser.post("/repairs", **hidden(plan))
     assert "already under way" in browser.followed(joined).text
     repair(nights, browser, plan)
-    assert "still have missing runs: 1" in browser.followed(joined).text
+    assert "Runs that are still missing: 1" in browser.followed(joined).text
 
 
 def test_an_unticked_row_does_not_run(nights: Nights, browser: Browser) -> None:
@@ -213,7 +213,7 @@ def test_a_viewer_sees_open_work_without_its_buttons(nights: Nights, guarded: Co
     viewer.log_in(tokens.viewer)
     for path in ("/", "/jobs/pay", f"/tasks/{run}"):
         page = viewer.get(path).text
-        assert re.search("Open work|1 run is missing|1 missing", page)
+        assert re.search(">Missing<|1 run is missing|1 missing", page)
         assert not re.search("/repairs/new|/close", page)
 
 

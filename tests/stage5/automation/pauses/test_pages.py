@@ -43,7 +43,7 @@ def test_a_resume_is_confirmed_although_its_plan_fails(
     monkeypatch.setattr("stage5_ops.automation.repairs.planning.Planner.work_list", lose_answer)
     page = browser.followed(browser.post(large_resume, all="1")).text
     assert "This pause has ended for pay." in page
-    assert "stay open work" in page
+    assert "stay missing" in page
     assert not re.search("may have been (made|carried out)", browser.get("/repairs/new").text)
 
 
