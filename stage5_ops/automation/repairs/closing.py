@@ -14,7 +14,11 @@ from stage5_ops.automation.open_work.model import (
     OpenWork,
 )
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.closing_list import LEFT_BY_LEADER, ClosingList, Piece
+from stage5_ops.automation.repairs.plan_list import doubts_in
+from stage5_ops.automation.repairs.planning import MOST_ITEMS
+from stage5_ops.automation.repairs.store import Item
 
 _CLOSED = Audited("job.close", lambda job_id, result: [job_id] if result["closed"] else [])
 
@@ -25,7 +29,12 @@ class StoreClosing(Operations):
     @reads(Role.OPERATOR, project=From.SCOPE)
     def work_to_close(self, keys: Sequence[str]) -> list[Piece]:
         """List the open work with these keys, like `payout/WORK_ID`, and the work of followers that waits for it."""
-        return ClosingList(self._store, scope()).read(keys)
+        pieces = ClosingList(self._store, scope()).read(keys)
+        manual_runs = ChangedParams(self._store)
+        for piece in pieces[:MOST_ITEMS]:
+            if work := piece["work"]:
+                piece["doubts"] = doubts_in(manual_runs.notes(Item.of(work, revision=0)))
+        return pieces
 
     @changes(_CLOSED, Role.OPERATOR, "POST /api/v1/open-work/close", project=From.NAME, repeatable=False)
     def close_work(self, job_id: str, work: Sequence[str] | None, note: str, by: str) -> ClosedWork:

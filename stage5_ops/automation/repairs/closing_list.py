@@ -6,9 +6,9 @@ module computes that record in advance.
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from common.domain.errors import Rejected
 from common.features.stage5.jobs.parameter_values import Value
@@ -37,6 +37,8 @@ class Piece(TypedDict):
     """None while it waits for its leader."""
     leaders: list[str]
     """The keys of the pieces that have to be closed first."""
+    doubts: NotRequired[list[str]]
+    """The manual runs for its dates that may have done it, as phrases."""
 
 
 def piece_of(work: OpenWork) -> Piece:
@@ -50,6 +52,11 @@ def piece_of(work: OpenWork) -> Piece:
         work=work,
         leaders=[],
     )
+
+
+def in_order(work: Iterable[OpenWork]) -> list[OpenWork]:
+    """Sort the work of one job by its day and then by its values, so that regions have the same order on each day."""
+    return sorted(work, key=lambda one: (days_of(one), str(sorted(one["params"].items())), one["plannedAt"]))
 
 
 def jobs_of(keys: Sequence[str]) -> list[str]:
@@ -86,7 +93,7 @@ class ClosingList:
     def _of_job(self, job_id: str) -> dict[str, Piece]:
         if job_id not in self._pieces:
             rows = self._work.of_jobs([job_id], all_reasons=True)
-            pieces = [piece_of(work) for row in rows for work in row["work"]]
+            pieces = [piece_of(work) for row in rows for work in in_order(row["work"])]
             self._pieces[job_id] = {piece["key"]: piece for piece in pieces}
         return self._pieces[job_id]
 

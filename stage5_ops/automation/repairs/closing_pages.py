@@ -7,16 +7,20 @@ from flask import Response, request
 
 from common.domain.errors import InvalidJob, UnknownMethod
 from common.features.operations.declarations import role_of
+from common.features.stage5.jobs.parameter_values import as_text
 from stage4_api.api.problems import BAD_REQUEST, Problem
 from stage5_ops.automation.open_work.console.pages import LISTED, left_by_cancel
 from stage5_ops.automation.open_work.days.operations import StoreDays
 from stage5_ops.automation.open_work.model import LONGEST_NOTE, MOST_OPEN, ClosedWork, OpenWork, days_of
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.closing import StoreClosing
-from stage5_ops.automation.repairs.closing_list import Piece, jobs_of, piece_of
+from stage5_ops.automation.repairs.closing_list import Piece, in_order, jobs_of, piece_of
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, page_address
 from stage5_ops.console.security import safe_return_path
+
+LONGEST_NAMES = 300
+"""How many characters a message has for the closed work. It has to fit into a cookie."""
 
 Ticks = Mapping[str, Sequence[str]]
 """The keys of the ticked pieces, each with those of the leaders' pieces that have to be closed first."""
@@ -90,7 +94,7 @@ def _in_cells(visit: PageRequest, cells: Sequence[str]) -> list[str]:
 
 def _open_work(visit: PageRequest, job_id: str) -> list[OpenWork]:
     rows = StoreOpenWork.on(visit.context.service).open_work(job_id, 1, MOST_OPEN, all_reasons=True)["jobs"]
-    return rows[0]["work"] if rows else []
+    return in_order(rows[0]["work"]) if rows else []
 
 
 def _pieces(visit: PageRequest, keys: Sequence[str]) -> list[Piece]:
@@ -139,6 +143,8 @@ def _mistake(ticks: Ticks) -> str:
 
 def _close(visit: PageRequest, ticks: Ticks, back: str) -> Response:
     """Close leaders before their followers. A follower's piece stays unless this call has closed its leaders'."""
+    # Closed work can't be listed, so its names are read first.
+    named = _pieces(visit, [key for key, leaders in ticks.items() if not leaders][:LISTED])
     waiting = dict(ticks)
     closed: set[str] = set()
     answers = []
@@ -154,14 +160,31 @@ def _close(visit: PageRequest, ticks: Ticks, back: str) -> Response:
             if answer := StoreClosing.on(visit.context.service).close_work(job_id, ids, _note(), visit.by):
                 answers.append(answer)
                 closed.update(f"{job_id}/{work_id}" for work_id in answer["closed"])
-    return visit.then(back, _closed_message(answers))
+    closed_first = {key for key in closed if not ticks[key]}
+    return visit.then(back, _closed_message(answers), *_names_message(named, closed_first))
+
+
+def _names_message(pieces: Sequence[Piece], closed: Collection[str]) -> list[FlashMessage]:
+    """Return a message that names the closed pieces, so that a person notices a wrong one. Without any, return none."""
+    names = [_name_of(piece) for piece in pieces if piece["key"] in closed]
+    text = "; ".join(names)
+    if len(text) > LONGEST_NAMES or len(names) < len(closed):
+        text = f"{text[:LONGEST_NAMES]} …"
+    return [FlashMessage("work.closed-names", values={"work": text})] if names else []
+
+
+def _name_of(piece: Piece) -> str:
+    """Return a text like `payout 2027-03-01 region=us`."""
+    values = {name: as_text(value) for name, value in piece["params"].items() if value is not None}
+    pairs = [f"{name}={text}" for name, text in values.items() if text and text not in piece["days"]]
+    return " ".join([piece["jobId"], *piece["days"], *pairs])
 
 
 def _closed_message(answers: Sequence[ClosedWork]) -> FlashMessage:
     """Return how much work these calls have closed, and which days of followers stay undone."""
     closed = {(answer["jobId"], work_id) for answer in answers for work_id in answer["closed"]}
     if not closed:
-        return FlashMessage("work.not-open", "note")
+        return FlashMessage("work.already-closed", "note")
     undone = {(work["jobId"], work["workId"]): work for answer in answers for work in answer.get("undone", ())}
     if left := [work for key, work in undone.items() if key not in closed]:
         return FlashMessage("work.followers-undone", "note", {"n": len(closed), "work": _named(left)})

@@ -8,7 +8,7 @@ from common.domain.errors import DtsError
 from common.features.operations.declarations import role_of
 from common.text.timestamps import to_seconds
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.closing_pages import CLOSING_PAGES
 from stage5_ops.automation.repairs.documents import RepairSummary
@@ -39,8 +39,8 @@ def show(visit: PageRequest) -> Response:
     repair = _repairs(visit).repair(visit.path["repair_id"])
     if repair is None:
         raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
-    still_open = StoreOpenWork.on(visit.context.service).open_work(limit=1)["total"] if repair["finishedAt"] else 0
-    return visit.page("repair.html", live=True, still_open=still_open, repair=repair)
+    missing = missing_runs(visit) if repair["finishedAt"] else None
+    return visit.page("repair.html", live=True, still_missing=sum((missing or {}).values()), repair=repair)
 
 
 def stop(visit: PageRequest) -> Response:

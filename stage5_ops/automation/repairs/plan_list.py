@@ -1,11 +1,11 @@
 """The one list of the plan's page: its rows, their groups, and which begin with a tick. Internal."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from typing import get_args
 
 from common.text.phrases import id_of, values_of
-from stage5_ops.automation.open_work.model import Reason
+from stage5_ops.automation.open_work.model import DATE, Reason, dates_in
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairWork, WorkList, WorkOrigin
 from stage5_ops.automation.repairs.store import CHOSEN, Item
 from stage5_ops.history.runs.causes import cause_key
@@ -34,6 +34,15 @@ class Row:
     @property
     def choice(self) -> str:
         return choice_of(self.work)
+
+    @property
+    def dates(self) -> list[str]:
+        return [value for value in dates_in(self.work["params"]) if DATE.fullmatch(value)]
+
+    @property
+    def order(self) -> tuple[str, bool, str, str]:
+        """The values come last, so that the regions of a job have the same order on each day."""
+        return self.work["plannedAt"] or "", not self.key, self.work["jobId"], str(sorted(self.work["params"].items()))
 
     @property
     def doubts(self) -> list[str]:
@@ -83,6 +92,16 @@ class Group:
         return list(dict.fromkeys(note for note in notes if id_of(note) == _ADVICE))
 
     @property
+    def dates(self) -> list[str]:
+        """The dates that its rows work on, in order."""
+        return sorted({date for row in self.rows for date in row.dates})
+
+    @property
+    def times_without_date(self) -> list[str]:
+        """The planned times of its rows that have no date, in order."""
+        return sorted({time for row in self.rows if not row.dates and (time := row.work["plannedAt"])})
+
+    @property
     def job_ids(self) -> list[str]:
         return list(dict.fromkeys(row.work["jobId"] for row in self.rows))
 
@@ -94,13 +113,18 @@ def choice_of(work: RepairWork) -> str:
 
 def doubts_of(work: PlannedWork | LeftOutWork) -> list[str]:
     """Return the notes which say that it may have been done."""
-    return [note for note in work.get("notes", ()) if id_of(note) in _DOUBTS]
+    return doubts_in(work.get("notes", ()))
+
+
+def doubts_in(notes: Iterable[str]) -> list[str]:
+    """Return those of these notes which say that work may have been done."""
+    return [note for note in notes if id_of(note) in _DOUBTS]
 
 
 def grouped(listed: WorkList, chosen: Collection[str]) -> list[Group]:
     """Return the groups in the order of the page. `chosen` has the reasons and pieces that the person has asked for."""
     groups: dict[str, Group] = {}
-    for row in sorted(_rows(listed, chosen), key=lambda row: row.work["plannedAt"] or ""):
+    for row in sorted(_rows(listed, chosen), key=lambda row: row.order):
         group = _group_for(row)
         groups.setdefault(group.name, group).rows.append(row)
     in_order = sorted(groups.values(), key=lambda group: (_ORDER.index(group.kind), -len(group.rows)))

@@ -150,7 +150,11 @@ def start(visit: PageRequest) -> Response:
         return _start(visit, [work["key"] for work in plan["runs"]])
     if path := _path_of_joined_repair(plan):
         return visit.then(path, FlashMessage("repairs.joined", "note"))
-    visit.messages = [_difference_message(kind, choices) for kind, choices in found.items()]
+    messages = [_difference_message(kind, choices) for kind, choices in found.items()]
+    if not (plan["runs"] or plan["leftOut"]):
+        # None of the ticked work is left, so show what else is missing.
+        return visit.then("/repairs/new", *messages)
+    visit.messages = messages
     one_at_a_time = "one-at-a-time" in request.form
     selection = _Selection(only=ticked, chosen=set(ticked), followers=followers, one_at_a_time=one_at_a_time)
     return _page(visit, selection, differing={choice for choices in found.values() for choice in choices})

@@ -254,7 +254,9 @@ class Planner:
                 return reason("repeats", key[0])
         self._started_by |= dict.fromkeys(started, item.job_id)
         notes = [*self._changed.notes(item), *method.notes, *map(repeat_text, repeats), *self._other_notes(item)]
-        planned.append({**work_document(item), "key": item.key, "followers": list(followers), "notes": notes})
+        paused = self._paused.keys() & followers
+        starting = [job_id for job_id in followers if paused.isdisjoint([job_id, *self._chains.leaders(job_id)])]
+        planned.append({**work_document(item), "key": item.key, "followers": starting, "notes": notes})
         return None
 
     @cached_property

@@ -8,7 +8,8 @@ const [EVERY, SLOW, SILENT] = [700, 3000, 8000];
 const SLIGHTLY_OLD = 60000;
 // Change `old` to match `fresh`, but keep existing nodes, so that focus, checkboxes and selections are not lost.
 const morph = (old, fresh) => {
-  if (old.nodeType !== fresh.nodeType || old.nodeName !== fresh.nodeName) {
+  const isOtherTick = old.type === "checkbox" && old.value !== fresh.value;
+  if (old.nodeType !== fresh.nodeType || old.nodeName !== fresh.nodeName || isOtherTick) {
     old.replaceWith(fresh);
     return;
   }
@@ -236,6 +237,19 @@ const tickAll = () => {
   };
 };
 
+// After Back or Reload, a browser restores ticks by their position, where a list may have another row by then.
+// So it must not remember any tick of a form with such a list. Typed text, and the ticks of other forms, come back.
+const LIST_TICK = ":is(li, tr, .tick) [type=checkbox], [type=checkbox][name=schedule]";
+const forgetTicks = () => {
+  const forms = new Set([...document.querySelectorAll(LIST_TICK)].map((box) => box.form));
+  for (const box of document.querySelectorAll("[type=checkbox]")) if (forms.has(box.form)) box.autocomplete = "off";
+};
+
+// A double click would send a form twice, and show only the second answer: that nothing was left to do.
+const ignoreSecondClick = (event) => {
+  if (event.detail > 1 && event.target.closest("form[method=post] button:not([type=button])")) event.preventDefault();
+};
+
 // On the closing page, the value of a tick names its piece of work, and then those of its leaders. A follower gets its
 // tick with theirs, and can't have one without them.
 const tickFollowers = () => {
@@ -324,7 +338,9 @@ document.addEventListener("submit", (event) => {
   const asked = event.submitter && event.submitter.dataset.confirm;
   if (asked && !confirm(asked)) event.preventDefault();
 });
+document.addEventListener("click", ignoreSecondClick);
 document.addEventListener("fresh", tickAll);
+document.addEventListener("fresh", forgetTicks);
 document.addEventListener("change", choose);
 document.addEventListener("change", tickFollowers);
 addEventListener("pageshow", tickFollowers);
@@ -347,6 +363,7 @@ for (const button of document.querySelectorAll("[data-copy]")) {
   button.onclick = () => copy(document.getElementById(button.dataset.copy)) && (button.textContent = button.dataset.done);
 }
 tickAll();
+forgetTicks();
 localize(document);
 openOutput();
 fitOutput();

@@ -34,8 +34,6 @@
       }
       update();
     });
-    // After going back, the browser restores the ticks late.
-    addEventListener("pageshow", update);
     update();
   }
 }

@@ -71,7 +71,7 @@ def test_a_repair_says_that_it_was_joined_and_what_stays_open(nights: Nights, br
     joined = browser.post("/repairs", **hidden(plan))
     assert "already under way" in browser.followed(joined).text
     repair(nights, browser, plan)
-    assert "Runs that are still missing: 1" in browser.followed(joined).text
+    assert "Missing runs: 1." in browser.followed(joined).text
 
 
 def test_an_unticked_row_does_not_run(nights: Nights, browser: Browser) -> None:
@@ -225,9 +225,9 @@ def test_pages_name_the_work_that_a_pause_has_left_out(nights: Nights, browser: 
         (pause,) = nights.pauses.pauses()["pauses"]
         resumed = browser.post(f"/pauses/{pause['pauseId']}/resume", all="yes")
         assert f"day={TUESDAY}" in browser.followed(resumed).text
-    assert "Due during a pause</b>" in browser.get("/repairs/new?cause=paused").text
+    assert "Job paused</b>" in browser.get("/repairs/new?cause=paused").text
     closing = browser.get("/jobs/report/close").text
-    assert "due during a pause</small>" in closing
+    assert "job paused</small>" in closing
     assert "(ann: upgrade)" in closing
     assert 'href="/repairs/new?cause=paused"' in browser.get(f"/pauses/{pause['pauseId']}").text
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 from redis import Redis
-from selenium.webdriver import Chrome
+from selenium.webdriver import ActionChains, Chrome
 
 from common.domain.errors import UnknownMethod
 from common.process.settings import Settings
@@ -86,7 +86,9 @@ def test_a_cell_names_both_regions_and_closes_the_chosen_one(payouts: Payouts, b
     answer = close(browser, page, CHAIN[3])
 
     assert answer.headers["Location"] == "/days"
-    assert "Closed: 1." in browser.followed(answer).text
+    after = browser.followed(answer).text
+    assert "Closed: 1." in after
+    assert f"Repairs leave out {CHAIN[3]}. If that was a mistake" in after
     assert still_open(payouts) == ["pay eu"]
 
 
@@ -105,7 +107,10 @@ def test_a_night_is_closed_with_all_followers_in_one_step(
 
     after = browser.followed(close(browser, page, *CHAIN)).text
 
-    assert re.findall('<p class="(?:good|note)" role="status">([^<]+)</p>', after) == ["Closed: 6."]
+    assert re.findall('<p class="(?:good|note)" role="status">([^<]+)</p>', after) == [
+        "Closed: 6.",
+        f"Repairs leave out {CHAIN[0]}; {CHAIN[3]}. If that was a mistake, run the job manually with these values.",
+    ]
     assert still_open(payouts) == []
 
 
@@ -126,7 +131,7 @@ def test_followers_stay_if_their_leader_was_settled_meanwhile(payouts: Payouts, 
     page = browser.get(NIGHT).text
     close(browser, page, CHAIN[0])
 
-    assert "There is nothing to close" in browser.followed(close(browser, page, *CHAIN[:3])).text
+    assert "already closed or done" in browser.followed(close(browser, page, *CHAIN[:3])).text
     assert still_open(payouts) == ["pay us", "receipts eu"]
 
 
@@ -179,6 +184,7 @@ def test_a_refused_form_keeps_its_ticks(payouts: Payouts, browser: Browser) -> N
     refused = close(browser, page, *CHAIN[:2], note=" ")
 
     assert refused.status == 422
+    assert "Write a note that says why" in refused.text
     assert list(rows(refused.text)) == CHAIN
     assert list(rows(refused.text, only_ticked=True)) == CHAIN[:2]
     assert "Select the work" in close(browser, page, CHAIN[1]).text
@@ -217,3 +223,41 @@ def test_in_a_browser_followers_get_their_ticks_with_their_leader(
     page.type("[name=note]", "paid at the bank\n")
     page.shows(".messages", "Closed: 3.")
     assert still_open(payouts) == ["pay eu"]
+
+
+def test_regions_have_the_same_order_on_each_day(payouts: Payouts, browser: Browser) -> None:
+    payouts.schedule("eu", "30 23 * * *")
+    payouts.night(1)
+    payouts.schedule("eu")
+    payouts.night(1)
+    expected = [f"pay 2027-03-0{day} region={region}" for day in (1, 2) for region in ("eu", "us")]
+    assert list(rows(browser.get("/jobs/pay/close").text)) == expected
+
+
+def test_a_region_that_was_closed_by_mistake_is_paid_by_hand(payouts: Payouts, browser: Browser) -> None:
+    payouts.night(1)
+    close(browser, browser.get(NIGHT).text, CHAIN[3])
+    form: dict[str, Any] = {"revision": "1", "param-day": "2027-03-01", "param-region": "us"}
+
+    question = browser.post("/jobs/pay/run", **form).text
+    assert "Do this work again?" in question
+    (again,) = re.findall('name="again" value="([^"]*)"', question)
+    browser.post("/jobs/pay/run", **form, confirmed="yes", again=html.unescape(again))
+    payouts.pay()
+
+    assert payouts.paid == ["us 03-01"]
+    assert still_open(payouts) == ["pay eu"]
+
+
+def test_a_double_click_sends_the_form_once(payouts: Payouts, api: ConsoleApp, chrome: Chrome) -> None:
+    payouts.night(1)
+    page = Page(chrome, api)
+    page.open(NIGHT)
+    page.click("[name=close]")
+    page.type("[name=note]", "paid at the bank")
+    # The first answer is slow, so the second click still finds the form.
+    page.run("window.sent = 0; addEventListener('submit', (event) => { window.sent++; event.preventDefault(); })")
+
+    ActionChains(chrome).double_click(chrome.find_element("id", "close")).perform()
+
+    assert page.run("return window.sent") == 1

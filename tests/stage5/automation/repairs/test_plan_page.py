@@ -1,5 +1,6 @@
 """The console lists all missing runs by their causes, and starts exactly what it has shown for the ticked ones."""
 
+import re
 from typing import Any
 from unittest.mock import create_autospec
 
@@ -124,7 +125,7 @@ def test_the_form_of_an_earlier_release_still_closes_the_days_of_a_pause(nights:
     fail(nights, "pay", MONDAY)
     nights.leave_out("pay", TUESDAY)
     nights.pauses.resume_jobs(["pay"], "", "ann")
-    assert PlanForm.at(browser).groups()["Due during a pause"] == [f"[x] pay {TUESDAY}"]
+    assert PlanForm.at(browser).groups()["Job paused"] == [f"[x] pay {TUESDAY}"]
     browser.post("/repairs/decline", work=f"pay {nights.open()[1]['workId']};")
     assert nights.owed() == [f"pay {MONDAY}"]
 
@@ -296,3 +297,68 @@ def test_the_page_works_with_task_managers_of_the_previous_release(
     plan.click_row(TUESDAY)
     plan.send()
     assert repaired(nights) == [f"pay {MONDAY}", f"pay {TUESDAY}"]
+
+
+@pytest.mark.usefixtures("bad_week")
+def test_a_plan_whose_ticked_work_is_done_leads_to_the_rest(nights: Nights, browser: Browser) -> None:
+    second_tab = PlanForm.at(browser)
+    started = PlanForm.at(browser).send()
+    assert len(repaired(nights)) == 3
+    assert "Missing runs: 3." in browser.followed(started).text
+
+    rest = PlanForm(browser, browser.followed(second_tab.send()).text)
+
+    assert "3 of the ticked runs got done or closed meanwhile" in rest.text
+    assert list(rest.groups()) == ["Missed", "Cancelled"]
+    assert repaired(nights) == []
+
+
+def test_a_folded_group_names_its_days(nights: Nights, browser: Browser) -> None:
+    miss(nights, "pay", MONDAY, TUESDAY)
+    miss(nights, "report", MONDAY, TUESDAY)
+    assert f"Missed 4 {MONDAY}, {TUESDAY} pay, report" in PlanForm.at(browser).text
+    miss(nights, "pay", WEDNESDAY, "2026-06-09")
+    assert f"Missed 11 {MONDAY} – 2026-06-09 pay, report" in PlanForm.at(browser).text
+
+
+def test_a_group_without_dates_names_its_planned_times(nights: Nights, browser: Browser) -> None:
+    nights.nightly("snapshot", repair="all")
+    miss(nights, "snapshot", MONDAY, WEDNESDAY)
+    assert f"Missed 3 planned for {MONDAY} 02:00" in PlanForm.at(browser).text
+
+
+def test_the_closing_page_also_names_the_payout_by_hand(nights: Nights, browser: Browser) -> None:
+    two_regions(nights)
+    nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
+    europe, america = browser.get("/jobs/payout/close").text.split('name="close"')[1:]
+    assert "payout#3 succeeded for this day with batch=50; this has batch=500." in europe
+    assert "this has region=us, batch=500." in america
+
+
+def test_the_start_page_counts_a_finished_run_before_its_repair_does(nights: Nights, browser: Browser) -> None:
+    fail(nights, "pay", MONDAY)
+    fail(nights, "report", MONDAY)
+    PlanForm.at(browser).send()
+    Repairer(nights.store).step()
+
+    nights.finish(nights.ready()[0])
+
+    page = browser.get("/").text
+    assert "1 run is missing" in page
+    assert "Repairing: 1 of 2 finished" in page
+
+
+def test_a_paused_follower_is_not_promised_and_its_pause_is_named(nights: Nights, browser: Browser) -> None:
+    for follower, leader in (("receipt", "pay"), ("revenue", "pay"), ("mail", "revenue")):
+        nights.follower(follower, leader, SAME_DAY, params=DAY)
+    fail(nights, "pay", MONDAY)
+    nights.pauses.pause_jobs(["revenue"], "audit", "ann")
+    plan = PlanForm.at(browser)
+    assert re.findall(r'then">then starts ([^<]+)', plan.page) == ["receipt"]
+
+    started = plan.send()
+
+    assert repaired(nights) == [f"pay {MONDAY}", f"receipt {MONDAY}"]
+    assert "listed only after it ends. Paused:" in browser.followed(started).text
+    assert "Paused: revenue" in PlanForm.at(browser, "job=revenue").text
+    assert "Paused:" not in PlanForm.at(browser, "job=report").text
