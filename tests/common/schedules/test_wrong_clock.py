@@ -134,7 +134,7 @@ def test_a_process_that_was_frozen_sees_no_jump(harness: ScheduleHarness, passed
 def test_the_problem_names_the_jump_and_then_the_run_that_is_not_repeated(harness: ScheduleHarness) -> None:
     def problems() -> dict[str, str]:
         survey = Survey(harness.store, Settings.load({}), lambda: pytest.fail("it needs no cluster"), harness.now, {})
-        return {problem.id: problem.summary for problem in clock_problems(survey)}
+        return {problem.id: f"{problem.summary} {problem.advice}" for problem in clock_problems(survey)}
 
     harness.put(catchUp="last")
     watch(harness)
@@ -143,6 +143,7 @@ def test_the_problem_names_the_jump_and_then_the_run_that_is_not_repeated(harnes
     watch(harness, 3 * DAY + 30)
     harness.all_due()
     assert "not deleted until 2027-03-05 00:00 UTC" in problems()["clock-jumped:ahead"]
+    assert "If runs are missing, `dts status`" in problems()["clock-jumped:ahead"]
     watch(harness, -3 * DAY)
     harness.all_due()
     assert "not repeated: job.20270304T000000Z." in problems()["clock-jumped:back"]

@@ -82,6 +82,11 @@ def test_a_rollback_that_misses_the_failure_leaves_the_run_not_rolled_back(flows
     assert badges(browser, run) == ["Failed"]
 
 
+def test_a_rollback_that_has_failed_is_named_in_the_heading(flows: Flows, browser: Browser) -> None:
+    run = play(flows, RELEASE, "deploy.1", "revert")
+    assert ">revert failed</a>" in browser.get(f"/workflows/{run}").text.partition("</h1>")[0]
+
+
 def test_an_alarm_is_no_rollback(flows: Flows, browser: Browser) -> None:
     run = play(flows, {"load": {}, "alarm": {"when": "failure", "needs": "load"}}, "load")
     assert badges(browser, run) == ["Failed"]

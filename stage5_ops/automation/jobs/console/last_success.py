@@ -13,6 +13,8 @@ from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
 from stage5_ops.console.text_diff import changes
 
+MOST_SKIPPED = 10
+
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
@@ -38,8 +40,22 @@ def since_last_success(visit: PageRequest, run: Run, machine: str | None) -> Com
         if found and not found["run"]:
             return Comparison(searched=found["searched"]) if found["searched"] else None
         if found and found["run"] and not found["run"]["deleted"]:
-            return _compare(visit, Run.of(found["run"]), run, machine)
+            return _compare(visit, _comparable(visit, Run.of(found["run"]), run), run, machine)
     return Comparison()
+
+
+def _comparable(visit: PageRequest, newest: Run, run: Run) -> Run:
+    """Skip the successes of the job's other schedules, like those of other regions. Return `newest` if all are."""
+    success = newest
+    for _ in range(MOST_SKIPPED):
+        starters = {run.started_by, success.started_by}
+        if len(starters) == 1 or not all(starter.startswith("schedule:") for starter in starters):
+            return success
+        found = StoreJobYear.on(visit.context.service).last_success(run.job_id, success.created_at)
+        if not (found and found["run"]) or found["run"]["deleted"]:
+            break
+        success = Run.of(found["run"])
+    return newest
 
 
 def _compare(visit: PageRequest, success: Run, run: Run, machine: str | None) -> Comparison:

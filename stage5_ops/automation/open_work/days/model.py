@@ -33,6 +33,13 @@ DayReason = (
 )
 
 
+class OtherSuccess(TypedDict):
+    """A manual run that has succeeded for the day of some open work. `params` has only the values that differ."""
+
+    run: WorkRun
+    params: dict[str, Value]
+
+
 class DayWork(TypedDict):
     """One piece of work of a day, like the payout of one region, or the reason why the day has none."""
 
@@ -54,6 +61,13 @@ class DayWork(TypedDict):
     """Its name in a repair's `choose`, if a repair can take it."""
     maybeDone: NotRequired[bool]
     """Whether it was open in a restored backup, so that the old system may have done it since."""
+    otherSuccesses: NotRequired[list[OtherSuccess]]
+    """Only a person knows whether one of these has done this work."""
+    waitsFor: NotRequired[str]
+    """With the reason `leader`: the job that it follows, if the caller may see it."""
+    pausedBy: NotRequired[str]
+    pauseReason: NotRequired[str]
+    """Who made the pause that has left it out, and why, if that is known. Runners get neither."""
 
 
 class Day(TypedDict):
@@ -95,7 +109,7 @@ class JobDays(TypedDict):
     """How much open or unknown work it has before the first of the table's days."""
     days: list[Day]
     schedules: NotRequired[list[ScheduleDays]]
-    """The same days for each schedule, if it has several. Those with open or unknown work come first."""
+    """The same days for each schedule, if it has several. Faults come first, but a follower has its leader's order."""
 
 
 class DayTable(TypedDict):

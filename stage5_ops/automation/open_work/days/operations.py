@@ -85,8 +85,14 @@ class StoreDays(Operations):
         row = table.rows(table.read([job_id], first), [day], with_runs=True).get(job_id)
         if not row:
             return []
-        by_schedule = ScheduleRows(row).work_of(day) if schedule_id else {}
+        schedules = ScheduleRows(row)
+        by_schedule = schedules.work_of(day) if schedule_id else {}
         pieces = by_schedule.get(schedule_id) or row.work_of(day)
+        leader = table.index.leaders[job_id]
+        for work in pieces:
+            if work["choice"] and (successes := schedules.other_successes(work, day)):
+                work["otherSuccesses"] = successes
+            _fit_to_caller(work, leader if leader in table.visible else "", for_runner=patterns is not None)
         # The records name only the newest runs.
         with_runs = {work["workId"]: work for work in pieces if work["runs"]}
         seen = defaultdict(list)
@@ -170,6 +176,15 @@ class _Reader:
             leader = rows.get(self.index.leaders[job_id]) if self.families.leaders(job_id) else None
             rows[job_id] = Row(job_id, row, leader, view, partial(self.sees, job_id))
         return {job_id: row for job_id, row in rows.items() if job_id in self.visible}
+
+
+def _fit_to_caller(work: DayWork, visible_leader: str, *, for_runner: bool) -> None:
+    """Name the job that it waits for, and hide the details of a pause from a runner."""
+    if work["reason"] == "leader" and visible_leader:
+        work["waitsFor"] = visible_leader
+    if for_runner:
+        work.pop("pausedBy", None)
+        work.pop("pauseReason", None)
 
 
 def _job_days(place: Place, row: Row, days: Sequence[str]) -> JobDays:

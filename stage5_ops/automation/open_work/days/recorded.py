@@ -96,6 +96,9 @@ def recorded_work(
         )
         if is_seen and (schedule_id := _schedule_of(origin)):
             work["scheduleId"] = schedule_id
+        if is_seen and with_runs and (pause := records.open.get("pause") or {}).get("reason"):
+            work["pausedBy"] = pause.get("by", "")
+            work["pauseReason"] = pause["reason"]
         if may_be_done(records.open):
             work["maybeDone"] = True
         yield RecordedWork(day, work, is_whole_day="day" in origin)

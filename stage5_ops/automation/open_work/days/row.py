@@ -105,13 +105,17 @@ class Row:
         return [*pieces, without_record("dropped", count=0)] if is_partial else pieces
 
     def waiting_work(self, day: str, found: Sequence[DayWork], of_leader: Sequence[DayWork]) -> list[DayWork]:
-        """Return an entry for the work beyond `found` that has not started, because that of its leader is not done."""
-        if not self._follows_successes or self._is_before_job(day):
+        """Return the work beyond `found` that has not started, because that of its leader is not done."""
+        if not self._follows_successes or self.is_before_job(day):
             return []
-        waited_for = [work for work in of_leader if work["state"] in NOT_DONE]
+        waited_for = [work for work in of_leader if work["state"] in NOT_DONE and not self._has_followed(work, found)]
         missing = sum(work["count"] for work in of_leader) - sum(work["count"] for work in found)
         count = min(missing, _count_not_done(waited_for))
-        return [without_record("leader", count) | {"state": waited_for[0]["state"]}] if count > 0 else []
+        if count <= 0:
+            return []
+        if count == _count_not_done(waited_for) and all(map(self._taken_from, waited_for)):
+            return [_waiting(work, _count_not_done([work]), self._taken_from(work)) for work in waited_for]
+        return [_waiting(waited_for[0], count, {})]
 
     def cell(self, day: str) -> Day:
         return cell_of(day, self.work_of(day))
@@ -119,6 +123,26 @@ class Row:
     @property
     def _follows_successes(self) -> bool:
         return (self.stored.get("after") or {}).get("when") != "failure"
+
+    def _taken_from(self, followed: DayWork) -> Params:
+        """Return the values that the job gets from some work of its leader."""
+        given = (self.stored.get("after") or {}).get("params") or {}
+        names = {name: value.get("from") for name, value in given.items() if isinstance(value, dict)}
+        return {name: followed["params"][there] for name, there in names.items() if there in followed["params"]}
+
+    def _has_followed(self, followed: DayWork, found: Sequence[DayWork]) -> bool:
+        """Return whether `found` has the work that this would start, for example after a manual run of the leader."""
+        taken = self._taken_from(followed)
+        if not (taken and self._has_date and self.columns.shows_own_date):
+            return False
+        given = (self.stored.get("after") or {}).get("params") or {}
+        fixed = {name: value for name, value in given.items() if not isinstance(value, dict)}
+        defaults = {name: value for name, value in self.stored["defaults"].items() if name not in given}
+        once = self.stored["rules"].get("once")
+        asked = {name: value for name, value in {**defaults, **fixed, **taken}.items() if not once or name in once}
+        alike = [work for work in found if work["params"] and are_alike(asked, work["params"])]
+        # An hourly job does the same work several times a day.
+        return any(work["count"] >= followed["count"] or work["state"] == "closed" for work in alike)
 
     def _add_unstarted(self) -> None:
         """Add the runs that did not start, and have no record yet."""
@@ -204,7 +228,7 @@ class Row:
     def _add_waiting(self, day: str, leader: "Row") -> None:
         """Add the work that has not started, because the job that it follows has not done the day."""
         of_leader = leader.work_of(day)
-        if self._is_before_job(day):
+        if self.is_before_job(day):
             return
         if any(work["state"] in NOT_DONE for work in of_leader):
             self._work[day] += self.waiting_work(day, self._work[day], of_leader)
@@ -213,7 +237,7 @@ class Row:
             self._work[day].append(without_record("not-started"))
 
     def _why_empty(self, day: str, schedules: Sequence[ScheduleTimes], of_leader: list[DayWork] | None) -> DayReason:
-        if self._is_before_job(day):
+        if self.is_before_job(day):
             return "before-job"
         if self._is_dropped(day):
             return "dropped"
@@ -241,7 +265,8 @@ class Row:
             return min(start for start, _ in periods), max(end for _, end in periods)
         return self.leader.period_of(day) if self.leader else ScheduleColumns(self.stored, {}, "UTC").period_of(day)
 
-    def _is_before_job(self, day: str) -> bool:
+    def is_before_job(self, day: str) -> bool:
+        """Return whether all times of a day had passed when the job was created."""
         return self.period_of(day)[1] <= to_seconds(self.stored["createdAt"])
 
     def _is_dropped(self, day: str) -> bool:
@@ -274,6 +299,13 @@ def without_record(reason: DayReason, count: int = 1) -> DayWork:
     return DayWork(
         workId="", state=state, count=count, params={}, plannedAt=None, reason=reason, runs=[], closed=None, choice=None
     )
+
+
+def _waiting(followed: DayWork, count: int, params: Params) -> DayWork:
+    work = without_record("leader", count)
+    work["state"] = followed["state"]
+    work["params"] = dict(params)
+    return work
 
 
 def _planned(reason: DayReason, planned_at: str, params: Params, schedule_id: str) -> DayWork:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from stage5_ops.automation.open_work.days.columns import Params
-from stage5_ops.automation.open_work.days.model import OTHER_WORK, DayWork, ScheduleDays
+from stage5_ops.automation.open_work.days.model import OTHER_WORK, DayWork, OtherSuccess, ScheduleDays
 from stage5_ops.automation.open_work.days.row import Row, are_alike, cell_of, comparable, without_record
 from stage5_ops.automation.open_work.days.times import ScheduleTimes
 
@@ -44,7 +44,11 @@ class ScheduleRows:
             cells = [cell_of(day, work[day][schedule_id]) for day in days]
             if schedule_id != OTHER_WORK or any(cell["count"] for cell in cells):
                 rows.append(ScheduleDays(scheduleId=schedule_id, params=params, days=cells))
-        return sorted(rows, key=lambda row: not any(cell["notDone"] for cell in row["days"]))
+        # In another order than its leader's, it would be easy to read the wrong region.
+        above = [row["scheduleId"] for row in self._leader.listed(days)] if self._leader else []
+        places = {schedule_id: place for place, schedule_id in enumerate(above) if schedule_id != OTHER_WORK}
+        rows.sort(key=lambda row: not any(cell["notDone"] for cell in row["days"]))
+        return sorted(rows, key=lambda row: places.get(row["scheduleId"], len(above)))
 
     def work_of(self, day: str) -> dict[str, list[DayWork]]:
         """Return the work of a day for each row, like `Row.work_of`."""
@@ -66,8 +70,24 @@ class ScheduleRows:
         # Otherwise, the single row that follows has counted the other work of its leader.
         if sum(bool(source.leader_rows) for source in self.sources.values()) > 1:
             other += self._row.waiting_work(day, other, of_leader[OTHER_WORK])
-        rows[OTHER_WORK] = self._row.explained(day, other, [], None) if other else [without_record("no-time", count=0)]
+        empty = without_record("before-job" if self._row.is_before_job(day) else "no-time", count=0)
+        rows[OTHER_WORK] = self._row.explained(day, other, [], None) if other else [empty]
         return rows
+
+    def other_successes(self, work: DayWork, day: str) -> list[OtherSuccess]:
+        """Return the manual runs that have done the day of some open work with values that no schedule asks for."""
+        once = self._row.stored["rules"].get("once")
+        if once or not self._row.stored["rules"]["days"]:
+            return []
+        pieces = self.work_of(day).get(OTHER_WORK) or self._row.found_work(day)
+        manual = [other for other in pieces if other["runs"] and "scheduleId" not in other]
+        successes = []
+        for other in manual:
+            names = _differing([work["params"], other["params"]])
+            if other["state"] in ("done", "done-twice") and work["params"] and names:
+                params = {name: other["params"].get(name, "") for name in names}
+                successes.append(OtherSuccess(run=other["runs"][0], params=params))
+        return successes
 
     def _followed(self) -> list[_Source]:
         """Return one source for each set of values that the job gets from the rows of its leader."""

@@ -32,7 +32,8 @@ def jump(survey: Survey) -> Iterator[Problem]:
         direction,
     )
     if direction == "ahead":
-        missed = phrase("clock.missed", "Schedules may have missed times; `dts schedule get ID` lists them.")
+        english = "If runs are missing, `dts status` and the console's start page list them, and offer a repair."
+        missed = phrase("clock.missed", english)
         advice = sentences(advice, missed)
     if deletion_waits:
         until = minute(from_seconds(found.keep_until))

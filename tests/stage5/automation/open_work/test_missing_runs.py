@@ -10,7 +10,7 @@ from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
-from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.conftest import browser as browser  # noqa: PLC0414
 from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
@@ -84,7 +84,23 @@ def test_the_next_success_ends_the_count_of_a_job_whose_last_run_counts(nights: 
 def test_a_schedule_shows_no_success_while_its_job_lacks_runs(nights: Nights, browser: Browser) -> None:
     nights.service.put_schedule("pay-us", Schedule.of(NIGHTLY | {"job": "pay"}), "ann")
     nights.finish(nights.fire("pay-us", "2026-06-04"))
-    assert marks(browser.get("/jobs").text)["/schedules/pay-us"] == "Its job lacks runs"
+    assert marks(browser.get("/jobs").text)["/schedules/pay-us"] == "pay · 2 missing"
+
+
+def test_a_follower_shows_no_success_while_the_job_before_it_lacks_runs(nights: Nights, browser: Browser) -> None:
+    nights.follower("mail", "pay", SAME_DAY, params=DAY)
+    nights.follower("file", "mail", SAME_DAY, params=DAY)
+    nights.follower("alarm", "pay", SAME_DAY, params=DAY, when="failure")
+    nights.finish(nights.fire("pay", "2026-06-04"))
+    for _ in range(2):
+        nights.finish(nights.follow())
+
+    found = marks(browser.get("/jobs").text)
+    assert {name: mark for name, mark in found.items() if "pay" in mark} == dict.fromkeys(
+        ["mail", "file"], "pay · 2 missing"
+    )
+    assert "pay · 2 missing" in browser.get("/jobs/file").text.partition("</h1>")[0]
+    assert headline(browser.get("/").text) == "3 runs are missing in 2 jobs"
 
 
 def test_the_headline_shows_the_progress_of_a_repair(nights: Nights, browser: Browser) -> None:

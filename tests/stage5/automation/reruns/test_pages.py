@@ -81,5 +81,5 @@ def test_no_retry_is_recommended_whose_follower_has_done_the_day(office: Pipelin
 
     page = office.browser("ann").get(f"/workflows/{old}").text
 
-    assert "the follower mail repeats the work of mail#1" in page
+    assert "the follower mail would repeat the work of mail#1" in page
     assert recommended(page) == []

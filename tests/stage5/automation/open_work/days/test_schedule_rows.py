@@ -118,6 +118,42 @@ def test_a_follower_has_the_rows_whose_values_it_takes(month: June) -> None:
     assert states(month, "sum") == {}
 
 
+def test_a_follower_does_not_wait_for_a_region_that_it_has_done_after_a_manual_run(month: June) -> None:
+    add_payout(month)
+    month.follower("mail", "pay", SAME_REGION, params=REGION)
+    month.follower("file", "mail", SAME_REGION, params=REGION)
+    for region in ("eu", "us"):
+        month.fail(region, june(1))
+    month.run("pay", day=june(1), region="eu", batch=50)
+    month.finish_families()
+
+    for follower, leader in (("mail", "pay"), ("file", "mail")):
+        pieces = [(work["state"], work["params"]["region"], work.get("waitsFor")) for work in month.work(follower, 1)]
+        assert pieces == [("open", "us", leader), ("done", "eu", None)]
+
+    month.run("pay", day=june(1), region="us")
+    month.finish_families()
+    assert [month.row(job_id, 1) for job_id in ("pay", "mail", "file")] == [["open failed"], ["done"], ["done"]]
+
+
+def test_the_rows_of_a_follower_have_the_order_of_its_leader(month: June) -> None:
+    add_payout(month)
+    month.follower("mail", "pay", SAME_REGION, params=REGION)
+    month.succeed("eu", 1)
+    month.finish(month.fire("us", june(1)))
+    month.finish(month.follow(), ok=False)
+
+    assert list(states(month, "mail").items()) == [("eu", ["done"]), ("us", ["failed"])]
+    assert list(states(month, "pay")) == ["eu", "us"]
+
+
+def test_the_row_of_other_runs_is_empty_before_the_job_existed(month: June) -> None:
+    add_payout(month)
+    month.finish(month.run("pay", day=june(1), region="eu", batch=50))
+
+    assert {row["days"][0]["reason"] for row in month.table()["jobs"][0]["schedules"]} == {"before-job"}
+
+
 def test_a_follower_waits_for_the_work_of_a_removed_schedule(month: June) -> None:
     add_payout(month)
     add_schedule(month, "asia", {"region": "asia"})
