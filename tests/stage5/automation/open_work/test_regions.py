@@ -95,3 +95,16 @@ def test_a_skipped_time_does_not_claim_that_a_run_is_still_under_way(nights: Nig
 
     page = browser.get("/jobs/pay").text
     assert ("the run before it had not ended yet: pay" in page, "has not ended:" in page) == (True, False)
+
+
+def test_a_schedule_does_not_show_the_missing_runs_of_its_job_as_its_own(nights: Nights, browser: Browser) -> None:
+    nights.fail("pay", MONDAY)
+    page = browser.get("/schedules/us").text
+    assert ("pay · 1 missing" in page.partition("</h1>")[0], 'id="close"' in page) == (True, False)
+    backfill = browser.get("/schedules/us/backfill").text
+    assert re.findall(r'class="(?:button )?main"(?: id="(\w+)")?', backfill) == ["repair"]
+
+
+def test_a_mistyped_address_of_the_table_blames_no_job(browser: Browser) -> None:
+    assert browser.get("/days/pay/2027-02-30").status == 400
+    assert "No job is listed" not in browser.get("/days?page=99").text

@@ -41,7 +41,10 @@ def show_day(visit: PageRequest) -> Response:
     job_id = visit.path["job_id"]
     day = visit.path["day"]
     schedule_id = request.args.get("schedule", "")
-    found = _days(visit).day_work(job_id, day, schedule_id=schedule_id)
+    try:
+        found = _days(visit).day_work(job_id, day, schedule_id=schedule_id)
+    except InvalidJob as error:
+        raise Problem(BAD_REQUEST, str(error)) from None
     if not found:
         raise Problem(NOT_FOUND, visit.words("days.unknown-job"))
     ends = read_ends(visit.context.service, found)

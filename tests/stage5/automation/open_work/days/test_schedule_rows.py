@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from common.features.schedules.schedule import Schedule
+from stage5_ops.automation.repairs.closing import StoreClosing
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.days.june import June, june
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, SAME_DAY
@@ -131,9 +132,12 @@ def test_a_follower_does_not_wait_for_a_region_that_it_has_done_after_a_manual_r
         pieces = [(work["state"], work["params"]["region"], work.get("waitsFor")) for work in month.work(follower, 1)]
         assert pieces == [("open", "us", leader), ("done", "eu", None)]
 
-    month.run("pay", day=june(1), region="us")
-    month.finish_families()
-    assert [month.row(job_id, 1) for job_id in ("pay", "mail", "file")] == [["open failed"], ["done"], ["done"]]
+    (unpaid,) = [work["workId"] for work in month.open() if work["params"]["region"] == "us"]
+    closing = StoreClosing.on(month.service)
+    (unsent,) = closing.close_work("pay", [unpaid], "the bank has paid it", ANN)["undone"]
+    closing.close_work("mail", [unsent["workId"]], "the bank has sent it", ANN)
+    assert [work["state"] for work in month.work("mail", 1)] == ["closed", "done"]
+    assert month.row("mail", 1) == ["closed"]
 
 
 def test_the_rows_of_a_follower_have_the_order_of_its_leader(month: June) -> None:
