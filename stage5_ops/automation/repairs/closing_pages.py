@@ -40,6 +40,8 @@ def show_chosen(visit: PageRequest) -> Response:
     use_form_limit()
     only = request.args.getlist("only")
     cells = request.args.getlist("day")
+    if not (only or cells):
+        return visit.then("/repairs/new", FlashMessage("work.none-ticked", "note"))
     return _page(visit, [*only, *_in_cells(visit, cells)], "/days" if cells else "/", ticked=only)
 
 

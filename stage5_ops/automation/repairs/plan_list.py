@@ -133,7 +133,8 @@ def grouped(listed: WorkList, chosen: Collection[str]) -> list[Group]:
         lines = sum(1 + len(row.doubts) + len(row.notes) for row in group.rows)
         is_small = len(group.rows) <= LARGEST_OPEN_GROUP
         group.is_open = len(in_order) == 1 and len(group.rows) <= LINES_ON_SCREEN
-        group.is_open |= is_small and (lines <= lines_left or group.kind == DOUBTFUL or not group.runnable)
+        group.is_open |= is_small and (lines <= lines_left or not group.runnable)
+        group.is_open |= group.kind == DOUBTFUL
         # A folded group would take as much room, and hide which day its tick starts.
         group.is_open |= len(group.rows) == 1 and len(in_order) <= LINES_ON_SCREEN
         lines_left -= lines if group.is_open else 0

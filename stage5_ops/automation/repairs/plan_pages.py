@@ -6,9 +6,11 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
-from common.domain.errors import Unavailable, UnknownMethod
+from common.domain.errors import InvalidJob, Unavailable, UnknownMethod
 from common.text.phrases import values_of
 from dts_client.run_names import RunId
+from stage4_api.api.problems import BAD_REQUEST, Problem
+from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.days.operations import StoreDays
 from stage5_ops.automation.open_work.model import WorkState
@@ -45,6 +47,14 @@ def show_plan(visit: PageRequest) -> Response:
     reset_deadline()
     if "ticked-days" in request.form and "day" not in request.form:
         return visit.then("/days", FlashMessage("repairs.none-ticked", "note"))
+    try:
+        return _asked_page(visit)
+    except InvalidJob as error:
+        # The mistake is in the address, and not in a job.
+        raise Problem(BAD_REQUEST, error.args[0]) from None
+
+
+def _asked_page(visit: PageRequest) -> Response:
     selection = _asked_selection(visit)
     if cause := request.args.get("cause"):
         groups = grouped(_read_list(visit, _Selection()), ())
@@ -157,7 +167,8 @@ def start(visit: PageRequest) -> Response:
     visit.messages = messages
     one_at_a_time = "one-at-a-time" in request.form
     selection = _Selection(only=ticked, chosen=set(ticked), followers=followers, one_at_a_time=one_at_a_time)
-    return _page(visit, selection, differing={choice for choices in found.values() for choice in choices})
+    differing = {choice for choices in found.values() for choice in choices}
+    return _page(visit, selection, differing=differing, all_missing=sum((missing_runs(visit) or {}).values()))
 
 
 def _start(visit: PageRequest, keys: Sequence[str]) -> Response:

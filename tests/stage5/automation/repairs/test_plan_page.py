@@ -1,79 +1,25 @@
 """The console lists all missing runs by their causes, and starts exactly what it has shown for the ticked ones."""
 
-import re
 from typing import Any
 from unittest.mock import create_autospec
 
 import pytest
-from redis import Redis
 
 from common.domain.errors import UnknownMethod
-from common.features.schedules.schedule import Schedule
-from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.operations import StoreRepairs
-from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.work_index import WorkIndex
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, SAME_DAY, TUESDAY, Nights
+from tests.stage5.automation.repairs.bad_week import DOUBTFUL, DOWN, WEDNESDAY, fail, miss, repaired, two_regions
+from tests.stage5.automation.repairs.bad_week import backend as backend  # noqa: PLC0414
+from tests.stage5.automation.repairs.bad_week import bad_week as bad_week  # noqa: PLC0414
+from tests.stage5.automation.repairs.bad_week import nights as nights  # noqa: PLC0414
 from tests.stage5.automation.repairs.plan_form import PlanForm
-from tests.stage5.console.conftest import Browser, ConsoleBackend
+from tests.stage5.console.conftest import Browser
 from tests.stage5.console.conftest import browser as browser  # noqa: PLC0414
 from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
-from tests.stage5.console.sample_schedules import failed
 
 pytestmark = pytest.mark.long
-
-WEDNESDAY = "2026-06-03"
-DOWN = "Failed: Error: db1 is down"
-DOUBTFUL = "May be done already: check each"
-
-
-@pytest.fixture
-def nights(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> Nights:
-    monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
-    monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", 30)
-    nights = Nights(redis)
-    nights.nightly("pay", params=DAY)
-    nights.nightly("report", params=DAY)
-    return nights
-
-
-@pytest.fixture
-def backend(nights: Nights) -> ConsoleBackend:
-    return nights.backend
-
-
-def fail(nights: Nights, name: str, day: str, error: str = "Error: db1 is down") -> None:
-    nights.backend.ends(nights.backend.run(nights.fire(name, day)), failed(2, error))
-
-
-def miss(nights: Nights, name: str, first: str, last: str = "") -> None:
-    nights.miss(name, first, last or first)
-    nights.undone()
-
-
-def repaired(nights: Nights) -> list[str]:
-    """Let all repairs run to their end, and return what has run."""
-    ran = []
-    for _ in range(6):
-        Repairer(nights.store).step()
-        Followers(nights.store, "manager-1").step()
-        for task in map(nights.store.get, nights.ready()):
-            assert task
-            assert task.job
-            values = [str(value) for name, value in task.job.params.items() if name != "batch"]
-            ran.append(" ".join([task.job.job_id, *values]))
-        nights.finish_all()
-    return sorted(ran)
-
-
-@pytest.fixture
-def bad_week(nights: Nights) -> None:
-    fail(nights, "pay", MONDAY)
-    fail(nights, "report", MONDAY)
-    fail(nights, "report", TUESDAY, "Error: no such table")
-    miss(nights, "pay", TUESDAY, WEDNESDAY)
-    nights.store.cancel([nights.fire("report", WEDNESDAY)], "ann")
 
 
 @pytest.mark.usefixtures("bad_week")
@@ -187,16 +133,6 @@ def test_nothing_starts_if_a_row_has_changed(nights: Nights, browser: Browser, c
     assert f"report {MONDAY}" in repaired(nights)
 
 
-def two_regions(nights: Nights, **fields: Any) -> None:
-    """Let the payout fail for both regions."""
-    params = DAY | {"region": {"default": "eu"}, "batch": {"type": "integer", "default": 500}}
-    nights.put_job({"jobId": "payout", "task": {"content": "./pay"}, "params": params, **fields})
-    for region in ("eu", "us"):
-        schedule = {"cron": "0 2 * * *", "job": "payout", "params": {"region": region}}
-        nights.service.put_schedule(f"payout-{region}", Schedule.of(schedule), "ann")
-        fail(nights, f"payout-{region}", MONDAY)
-
-
 def test_both_regions_say_how_they_differ_from_a_payout_by_hand(nights: Nights, browser: Browser) -> None:
     two_regions(nights)
     nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
@@ -297,68 +233,3 @@ def test_the_page_works_with_task_managers_of_the_previous_release(
     plan.click_row(TUESDAY)
     plan.send()
     assert repaired(nights) == [f"pay {MONDAY}", f"pay {TUESDAY}"]
-
-
-@pytest.mark.usefixtures("bad_week")
-def test_a_plan_whose_ticked_work_is_done_leads_to_the_rest(nights: Nights, browser: Browser) -> None:
-    second_tab = PlanForm.at(browser)
-    started = PlanForm.at(browser).send()
-    assert len(repaired(nights)) == 3
-    assert "Missing runs: 3." in browser.followed(started).text
-
-    rest = PlanForm(browser, browser.followed(second_tab.send()).text)
-
-    assert "3 of the ticked runs got done or closed meanwhile" in rest.text
-    assert list(rest.groups()) == ["Missed", "Cancelled"]
-    assert repaired(nights) == []
-
-
-def test_a_folded_group_names_its_days(nights: Nights, browser: Browser) -> None:
-    miss(nights, "pay", MONDAY, TUESDAY)
-    miss(nights, "report", MONDAY, TUESDAY)
-    assert f"Missed 4 {MONDAY}, {TUESDAY} pay, report" in PlanForm.at(browser).text
-    miss(nights, "pay", WEDNESDAY, "2026-06-09")
-    assert f"Missed 11 {MONDAY} – 2026-06-09 pay, report" in PlanForm.at(browser).text
-
-
-def test_a_group_without_dates_names_its_planned_times(nights: Nights, browser: Browser) -> None:
-    nights.nightly("snapshot", repair="all")
-    miss(nights, "snapshot", MONDAY, WEDNESDAY)
-    assert f"Missed 3 planned for {MONDAY} 02:00" in PlanForm.at(browser).text
-
-
-def test_the_closing_page_also_names_the_payout_by_hand(nights: Nights, browser: Browser) -> None:
-    two_regions(nights)
-    nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
-    europe, america = browser.get("/jobs/payout/close").text.split('name="close"')[1:]
-    assert "payout#3 succeeded for this day with batch=50; this has batch=500." in europe
-    assert "this has region=us, batch=500." in america
-
-
-def test_the_start_page_counts_a_finished_run_before_its_repair_does(nights: Nights, browser: Browser) -> None:
-    fail(nights, "pay", MONDAY)
-    fail(nights, "report", MONDAY)
-    PlanForm.at(browser).send()
-    Repairer(nights.store).step()
-
-    nights.finish(nights.ready()[0])
-
-    page = browser.get("/").text
-    assert "1 run is missing" in page
-    assert "Repairing: 1 of 2 finished" in page
-
-
-def test_a_paused_follower_is_not_promised_and_its_pause_is_named(nights: Nights, browser: Browser) -> None:
-    for follower, leader in (("receipt", "pay"), ("revenue", "pay"), ("mail", "revenue")):
-        nights.follower(follower, leader, SAME_DAY, params=DAY)
-    fail(nights, "pay", MONDAY)
-    nights.pauses.pause_jobs(["revenue"], "audit", "ann")
-    plan = PlanForm.at(browser)
-    assert re.findall(r'then">then starts ([^<]+)', plan.page) == ["receipt"]
-
-    started = plan.send()
-
-    assert repaired(nights) == [f"pay {MONDAY}", f"receipt {MONDAY}"]
-    assert "listed only after it ends. Paused:" in browser.followed(started).text
-    assert "Paused: revenue" in PlanForm.at(browser, "job=revenue").text
-    assert "Paused:" not in PlanForm.at(browser, "job=report").text
