@@ -29,7 +29,7 @@ def test_each_role_sees_its_late_runs(world: World) -> None:
 
     world.service.find_problems(world.store)
     until(lambda: any("zebra-late" in found["jobs"] for found in viewer.call("/api/v1/problems").json["problems"]))
-    for path, text in (("/late", own), ("/jobs/report-late", ">Late</span>"), (f"/tasks/{own}", "run is late")):
+    for path, text in (("/late", own), ("/jobs/report-late", ">late</span>"), (f"/tasks/{own}", "run is late")):
         page = runner.page(path).text
         assert "Late runs: 1." in page
         assert text in page
