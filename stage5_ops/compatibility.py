@@ -16,7 +16,7 @@ from common.domain.status import Status
 from common.domain.tracing import as_server
 from common.features.notifications.receivers import Notify
 from stage5_ops.automation.notifications.streaks import FailureStreak
-from stage5_ops.base.runs import shown_state
+from stage5_ops.base.runs import Run, shown_state
 from stage5_ops.console.alarms import Alarm, is_lost, is_stopping, late, outage
 from stage5_ops.console.caching_service import Stale
 
@@ -201,3 +201,12 @@ def format_time_of_day(then: float) -> Markup:
     return Markup('<time class="clock" datetime="{}">{} UTC</time>').format(
         utc.isoformat(timespec="milliseconds"), f"{utc:%H:%M:%S}"
     )
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A run in a chart. `height` is its duration, in percent of the longest."""
+
+    task: Run
+    took: float
+    height: float

@@ -15,10 +15,10 @@ from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.days.operations import StoreDays
 from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.repairs.documents import RepairPlan, WorkList
+from stage5_ops.automation.repairs.index_store import key_of
 from stage5_ops.automation.repairs.operations import CHOICES, StoreRepairs
 from stage5_ops.automation.repairs.plan_list import grouped
 from stage5_ops.automation.repairs.promises import differences, promises
-from stage5_ops.automation.repairs.work_index import key_of
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.caching_service import reset_deadline, stale, use_form_limit
 from stage5_ops.console.page_request import FlashMessage, PageRequest

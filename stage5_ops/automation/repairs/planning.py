@@ -25,11 +25,11 @@ from stage5_ops.automation.repairs.documents import (
     RepairWork,
     WorkList,
 )
+from stage5_ops.automation.repairs.index_store import Entry, WorkIndex, WorkKey, key_of
 from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.repeated import repeated_step, repeats_of
 from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
-from stage5_ops.automation.repairs.work_index import Entry, WorkIndex, WorkKey, key_of
 from stage5_ops.base.runs import RunRef
 
 MOST_ITEMS = 1000
