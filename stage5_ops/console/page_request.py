@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import Any, Literal, get_args
 from urllib.parse import urlsplit
 
-from flask import Response, request
+from flask import Response, g, has_app_context, request
 from jinja2 import Environment
 
 from common.domain.errors import DtsError
@@ -33,6 +33,8 @@ from stage5_ops.console.translation import translated
 
 LIVE = "X-Live"
 """The header of requests by which a page updates itself."""
+READ_ONCE = ("job_titles", "pauses", "missing_runs", "leaders_with_missing_runs")
+"""The names in `flask.g` under which the parts of one page share what they have read."""
 MenuGroup = Literal["daily", "setup", "cluster", "access"]
 
 
@@ -94,6 +96,11 @@ class PageRequest:
     project: str = ""
     """The project that the user has chosen."""
     _read_overview: FullOverview | None = field(default=None, init=False)
+
+    def __post_init__(self) -> None:
+        # A live page is rendered many times in one request, and each time has to read current data.
+        for name in READ_ONCE if has_app_context() else ():
+            g.pop(name, None)
 
     @property
     def rights(self) -> Rights:

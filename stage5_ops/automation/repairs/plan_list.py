@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 from typing import get_args
 
 from common.text.phrases import id_of, values_of
-from stage5_ops.automation.open_work.model import DATE, Reason, dates_in
+from stage5_ops.automation.open_work.model import Reason, dates_in
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairWork, WorkList, WorkOrigin
 from stage5_ops.automation.repairs.store import CHOSEN, Item
+from stage5_ops.base.work import DATE
 from stage5_ops.history.runs.causes import cause_key
 from stage5_ops.history.runs.recent import Cause
 
@@ -56,7 +57,7 @@ class Row:
     @property
     def notes(self) -> list[str]:
         """Its other notes. Its group says why it has to be chosen, except for the advice about superseded work."""
-        notes = []
+        notes: list[str] = []
         for note in self.work.get("notes", ()):
             if id_of(note) == "repairs.chosen":
                 notes += values_of(note) if self.origin["reason"] in ("superseded", OTHER) else ()

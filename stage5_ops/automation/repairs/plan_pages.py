@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -112,7 +113,7 @@ def show_plan_of_runs(visit: PageRequest, states: Mapping[RunRef, WorkState], ba
     return _page(visit, selection, others=others, distinct=set(first_of_work.values()), back=back)
 
 
-def _page(visit: PageRequest, selection: _Selection, **values: object) -> Response:
+def _page(visit: PageRequest, selection: _Selection, **values: Any) -> Response:
     listed = _read_list(visit, selection)
     plan = listed["plan"]
     return visit.page(

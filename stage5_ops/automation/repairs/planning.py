@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
+from typing import cast
 
 from common.domain.errors import InvalidJob
 from common.features.stage5.jobs.repeat import Repeat, repeat_text
@@ -125,7 +126,8 @@ class Planner:
         if not work["running"] and key not in self._in_repairs:
             # Programs know superseded work as open work, and the other reasons only if they ask.
             rows = plan["leftOut"] if work["reason"] == "superseded" else plan["notDone"]
-            rows.append({**work_document(self._item(work)), "reason": _why_uncertain(work), "choice": "/".join(key)})
+            row = {**work_document(self._item(work)), "reason": _why_uncertain(work), "choice": "/".join(key)}
+            rows.append(cast("LeftOutWork", row))
 
     def _filled(self, plan: RepairPlan, wanted: Mapping[WorkKey, OpenWork], *, followers: bool) -> RepairPlan:
         items = sorted((self._item(work, followers=followers) for work in wanted.values()), key=lambda item: item.order)

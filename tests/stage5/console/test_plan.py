@@ -1,11 +1,11 @@
-"""In a browser, the tick of a group stands for its rows, and the button says how many runs start."""
+"""In a browser, the tick of a group stands for its rows, and the counts of runs stay current."""
 
 import pytest
 from selenium.webdriver import Chrome, Keys
 
 from dts_tools.lab.until import until
 from stage5_ops.automation.repairs.store import RepairStore
-from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
 
@@ -38,3 +38,21 @@ def test_a_group_is_ticked_without_one_of_its_rows(chrome: Chrome, make_api: Mak
     until(repairs.running)
     (repair,) = repairs.running()
     assert (repair.count, repair.item(0).params) == (20, {"day": "2026-05-02"})
+
+
+def test_the_open_start_page_counts_again_when_work_is_done(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
+) -> None:
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY)
+    nights.fail("pay", MONDAY)
+    nights.fail("pay", TUESDAY)
+    page = Page(chrome, make_api())
+    page.open("/")
+    page.shows("h1", "2 runs are missing")
+    nights.fail("pay", "2026-06-03")
+    page.shows("h1", "3 runs are missing")
+
+    nights.finish(nights.run("pay", day=MONDAY))
+
+    page.shows("h1", "2 runs are missing")

@@ -7,8 +7,8 @@ import pytest
 
 from common.domain.errors import UnknownMethod
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.index_store import WorkIndex
 from stage5_ops.automation.repairs.operations import StoreRepairs
-from stage5_ops.automation.repairs.work_index import WorkIndex
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, SAME_DAY, TUESDAY, Nights
 from tests.stage5.automation.repairs.bad_week import DOUBTFUL, DOWN, WEDNESDAY, fail, miss, repaired, two_regions
 from tests.stage5.automation.repairs.bad_week import backend as backend  # noqa: PLC0414
