@@ -63,6 +63,14 @@ def test_a_cell_has_the_error_the_last_lines_and_the_links_for_exactly_its_work(
     assert "Repair all 2" in browser.get(f"/days/pay/{ago(2)}").text
 
 
+def test_a_cell_with_much_work_has_one_link_that_repairs_all_of_it(nights: Nights, browser: Browser) -> None:
+    nights.nightly("tick", repair="all", schedule=NIGHTLY | {"cron": "*/20 * * * *"})
+    nights.miss("tick", "2026-06-01", "2026-06-02")
+    nights.undone()
+
+    assert 'href="/repairs/new?day=tick/2026-06-01">Repair all 66<' in browser.get("/days/tick/2026-06-01").text
+
+
 def test_the_cell_of_a_workflow_shows_the_step_that_has_failed(nights: Nights, browser: Browser) -> None:
     nights.nightly("night", params=DAY, workflow={"tasks": {"load": {"content": "./load"}}})
     fail_with(nights, f"{nights.fire('night', ago(2))}.load", "loading\nno space left\n")
