@@ -16,6 +16,7 @@ from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.closing_list import Piece, in_order, jobs_of, piece_of
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit
+from stage5_ops.console.formats import format_number
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, page_address
 from stage5_ops.console.security import safe_return_path
 
@@ -187,10 +188,11 @@ def _closed_message(answers: Sequence[ClosedWork]) -> FlashMessage:
     closed = {(answer["jobId"], work_id) for answer in answers for work_id in answer["closed"]}
     if not closed:
         return FlashMessage("work.already-closed", "note")
+    count = format_number(len(closed))
     undone = {(work["jobId"], work["workId"]): work for answer in answers for work in answer.get("undone", ())}
     if left := [work for key, work in undone.items() if key not in closed]:
-        return FlashMessage("work.followers-undone", "note", {"n": len(closed), "work": _named(left)})
-    return FlashMessage("work.closed-count", values={"n": len(closed)})
+        return FlashMessage("work.followers-undone", "note", {"n": count, "work": _named(left)})
+    return FlashMessage("work.closed-count", values={"n": count})
 
 
 def _named(undone: Sequence[OpenWork]) -> str:

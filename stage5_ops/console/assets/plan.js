@@ -4,7 +4,8 @@
   const form = document.getElementById("plan");
   const rowsIn = (element) => [...element.querySelectorAll("input[data-followers]")];
   const groups = form ? [...form.querySelectorAll("input[data-group]")] : [];
-  const withCount = (text, count) => text.replace("{n}", count.toLocaleString("en"));
+  // Thousands are separated as the server does it.
+  const withCount = (text, count) => text.replace("{n}", count.toLocaleString("en").replaceAll(",", "\u202f"));
 
   const update = () => {
     for (const group of groups) {

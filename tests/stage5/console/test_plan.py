@@ -5,6 +5,7 @@ from selenium.webdriver import Chrome, Keys
 
 from dts_tools.lab.until import until
 from stage5_ops.automation.repairs.store import RepairStore
+from stage5_ops.console.formats import format_number
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
@@ -56,3 +57,19 @@ def test_the_open_start_page_counts_again_when_work_is_done(
     nights.finish(nights.run("pay", day=MONDAY))
 
     page.shows("h1", "2 runs are missing")
+
+
+def test_the_button_writes_a_thousand_as_the_page_does(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
+) -> None:
+    nights = Nights(backend.redis)
+    for job_id in ("pay", "report", "mail"):
+        nights.nightly(job_id, params=DAY)
+        nights.miss(job_id, "2025-06-01", "2026-05-20")
+    nights.undone()
+    page = Page(chrome, make_api())
+    page.open("/repairs/new")
+
+    page.click("[data-group]")
+
+    assert page.text("#start") == f"Start {format_number(1000)} runs"
