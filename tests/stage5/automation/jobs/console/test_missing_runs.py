@@ -91,6 +91,7 @@ def test_the_form_is_open_until_the_first_run_and_then_one_click_away(
     page.open("/jobs/pay")
     assert page.text("#run") == ""
     page.click("#open-form")
+    assert chrome.execute_script("return document.querySelector('#open-form').offsetWidth") > 0
     page.click("#start")
     page.shows("h1", "pay #2")
     assert page.complaints() == []
