@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 MENU_LINES = """
 const tops = [...document.querySelectorAll(".top nav > :is(a, button)")].map((one) => one.offsetTop);
-return [tops.length === 4, new Set(tops).size, document.querySelector(".top").offsetHeight < 60];
+return [tops.length === 5, new Set(tops).size, document.querySelector(".top").offsetHeight < 60];
 """
 
 
