@@ -142,8 +142,9 @@ def steps_of(workflow_id: str, steps: Document) -> list[Record]:
         listed = [*names_in(step, "needs"), *names_in(step, "undoes")]
         if step.get("when") == "failure" and not listed:
             raise _invalid(f"tasks.{name}: {FAILURE_WITHOUT_NEEDS}")
-        if step.get("undoes") and step.get("when") != "failure":
-            raise _invalid(f"tasks.{name}.undoes: only a rollback undoes other steps; write `when: failure` beside it")
+        if step.get("undoes") and step.get("when") not in ("failure", "always"):
+            advice = "write `when: failure` beside it for a rollback, or `when: always` for a clean-up"
+            raise _invalid(f"tasks.{name}.undoes: {advice}")
         needs[name] = list(dict.fromkeys([*listed, *sources_of(step)]))
         if unknown := needs[name] - steps.keys():
             raise _invalid(f"tasks.{name}: needs {min(unknown)!r}, which is not a task of this workflow")

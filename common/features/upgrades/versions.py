@@ -65,6 +65,8 @@ RERUNS = "reruns"
 """Steps that take their results from an earlier run."""
 PAUSES = "pauses"
 UNDOES = "undoes"
+CLEAN_UP_UNDOES = "undoes:always"
+"""`undoes` beside `when: always`."""
 NOTIFY_SECRET = "notify:secret"  # noqa: S105
 STAGE_5_FEATURES = frozenset(
     {
@@ -83,6 +85,7 @@ STAGE_5_FEATURES = frozenset(
         RERUNS,
         PAUSES,
         UNDOES,
+        CLEAN_UP_UNDOES,
     }
 ) | {STEPS, RELEASES, DEFAULT, LISTS, SHARED, FROM_PARAMETER, PROJECTS}
 """The features that only schedulers and task-managers of stage 5 announce. ARCHIVE: only managers that have one."""

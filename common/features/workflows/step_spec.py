@@ -15,7 +15,16 @@ from common.features.stage5.flows.steps import JobOnEach, KeptRevision, ReusedRu
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
-from common.features.upgrades.versions import DEFAULT, LISTS, RELEASES, RERUNS, STEPS, UNDOES, HasOwnFields
+from common.features.upgrades.versions import (
+    CLEAN_UP_UNDOES,
+    DEFAULT,
+    LISTS,
+    RELEASES,
+    RERUNS,
+    STEPS,
+    UNDOES,
+    HasOwnFields,
+)
 from common.features.workflows.rollouts import AtOnce, Reached, check_at_once
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import MAX_PARAMS, argument_of, is_element
@@ -67,7 +76,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     undoes: list[Annotated[str, Field(min_length=1, max_length=100)]] = Field(
         default_factory=list,
         max_length=MAX_NEEDS,
-        description="with `when: failure`: this rollback runs only if one of these steps has begun (stage 5)",
+        description="the steps that this rollback or clean-up reverts; a retry then repeats them (stage 5)",
     )
 
     @property
@@ -233,9 +242,9 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
             super()._check_needs()
 
     @model_validator(mode="after")
-    def _undoes_after_a_failure(self) -> Self:
-        if self.undoes and self.when != "failure":
-            english = "only a rollback undoes other steps; write `when: failure` beside it"
+    def _undoes_as_rollback_or_clean_up(self) -> Self:
+        if self.undoes and self.when == "success":
+            english = "write `when: failure` beside it for a rollback, or `when: always` for a clean-up"
             raise BadField(("undoes",), phrase("reference.undoes-when", english))
         others = [name for name in self.undoes if name != self.reached]
         if self.reached and others:
@@ -329,6 +338,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
             yield RELEASES
         if self.undoes:
             yield UNDOES
+        if self.undoes and self.when == "always":
+            yield CLEAN_UP_UNDOES
 
 
 STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fields.keys())
