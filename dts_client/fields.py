@@ -5,12 +5,12 @@ the values; these functions raise InvalidTask only for those that the conversion
 """
 
 import os
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, timedelta, tzinfo
 from enum import Enum
 from typing import Any
 
+from dts_client.composed import Composed as Composed  # noqa: PLC0414
 from dts_client.errors import InvalidTask
 from dts_client.mistakes import warn
 from dts_client.names import call_of, exception_names, options_of
@@ -21,18 +21,6 @@ from dts_client.times import interval_text, time_text, zone_name
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})
 _INTERVALS = frozenset({"every", "offset", "within"})
 _TIMES = frozenset({"startAt", "startBy", "from", "until", "paused"})
-
-
-class Composed(ABC):
-    """The base of `Step`, which can be given in place of a task or a workflow."""
-
-    @abstractmethod
-    def _as_task(self) -> dict[str, Any]:
-        """Return the fields of its task. Raises InvalidTask if it needs a workflow."""
-
-    @abstractmethod
-    def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
-        """Return the tasks of its workflow by their names."""
 
 
 TaskLike = Mapping[str, Any] | Callable[..., Any] | Composed

@@ -28,6 +28,13 @@ def warn(*texts: str, prefix: str = "") -> None:
     _warned.update(places.values())
 
 
+def warn_at(file: str, line: int, module: str, text: str) -> None:
+    """Issue a warning for a line that has run earlier, once."""
+    if (file, line, text) not in _warned:
+        warnings.warn_explicit(text, MistakeWarning, file, line, module)
+        _warned.add((file, line, text))
+
+
 def warn_of_mistakes(answer: dict[str, Any], prefix: str = "") -> dict[str, Any]:
     """Issue the `warnings` of an answer of the API, and return the answer."""
     if answer.get("warnings"):

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from types import ModuleType
+from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
 from dts_client.errors import InvalidTask
@@ -46,10 +46,27 @@ def name_of(function: str | Callable[..., Any]) -> str:
     function = unwrapped(function)
     if isinstance(function, str):
         return function
+    try:
+        return _importable_name(function)
+    except InvalidTask:
+        from dts_client.decorators import hidden_function
+
+        if not (hidden := hidden_function(function)):
+            raise
+    advice = "Write @functools.wraps(function) above the decorator's inner function"
+    if not isinstance(getattr(function, "__func__", function), FunctionType):
+        advice = "Call functools.update_wrapper(self, function) in the decorator's __init__"
+    if isinstance(function, MethodType) and not isinstance(function.__self__, type):
+        advice = "Let the decorator return a function with @functools.wraps(function), instead of a method"
+    elif getattr(function, "__name__", "") == "<lambda>":
+        advice = "Let the decorator return functools.wraps(function)(lambda ...)"
+    raise InvalidTask(f"agents can't import {hidden}, because a decorator hides its name. {advice}")
+
+
+def _importable_name(function: Callable[..., Any]) -> str:
     module, path = _place_of(function)
     if "<" in path:
-        hint = ". Its decorators need functools.wraps" if path.endswith(("wrapper", "wrapped", "inner")) else ""
-        raise InvalidTask(f"agents can't import {path}: {_AT_THE_TOP}{hint}")
+        raise InvalidTask(f"agents can't import {path}: {_AT_THE_TOP}")
     if module in sys.modules:
         _check_found(function, sys.modules[module], path)
     if module in ("__main__", "__mp_main__"):

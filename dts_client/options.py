@@ -5,6 +5,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
+from dts_client.composed import Composed
 from dts_client.errors import InvalidTask
 from dts_client.mistakes import warn
 from dts_client.times import Duration, Time
@@ -72,6 +73,8 @@ class StepOptions(_SharedOptions, total=False):
     at_once: int | str | list[int | str] | None
     stop_after: int | None
     allow_failure: bool | None
+    undoes: Composed | Sequence[Composed] | None
+    """A step, or a list of steps."""
 
 
 COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}
@@ -110,6 +113,8 @@ def _advice(name: str, value: object, known: frozenset[str]) -> str:
         option = options.get(field)
         if option in known:
             return f"Did you mean {option}?" if ours is None else f"Did you mean {option}={ours!r}?"
+        if option == "undoes":
+            return 'Only a step can undo another. Write .step(...).options(when="failure", undoes=[other_step])'
         if option:
             step = "step(...)" if option == "allow_failure" else "map(items)"
             return f"Write .{step}.options({option}={ours or '...'})"

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
 from enum import Enum
@@ -23,6 +24,7 @@ from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
+from dts_client.step_copies import Lineage, check_task, check_workflow
 from dts_client.step_marks import item_names
 
 if TYPE_CHECKING:
@@ -92,6 +94,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._task = task_document(merged(options_of(function), call))
         self._items: Placeholder | list[Any] | None = None
         self._after: tuple[Step[object], ...] = ()
+        self._undoes: tuple[Step[object], ...] = ()
+        self._lineage = Lineage()
         self._handled_by = frozenset[str]()
         """The functions of the steps that were written to follow this one even if it fails."""
         self._last: Step[object] | None = None
@@ -114,17 +118,21 @@ class Step(Placeholder, Composed, Generic[R_co]):
         return cast("R_co", _WithDefault(self, _checked(default, None, f"{self._function}: value_or")))
 
     def options(self, **options: Unpack[StepOptions]) -> Self:
-        """Return a copy with other options, like `size.map(urls).options(at_once=20)`."""
+        """Return a copy with other options, like `size.map(urls).options(at_once=20)`. This step stays as it is.
+
+        A rollback names its steps in `undoes`: `undeploy.step().options(when="failure", undoes=[deploy])`.
+        """
         check_options(options, StepOptions.__optional_keys__, self._function)
         if self._items is None and (options.get("at_once") or options.get("stop_after")):
             raise InvalidTask(f"{self._function}: at_once and stop_after are for many tasks. Set them on .map(items)")
-        return self._copy(_task=task_document(merged(self._task, options)))
+        undoes = _undone_steps(options.pop("undoes", self._undoes), self._function)
+        return self._copy("options", _task=task_document(merged(self._task, options)), _undoes=undoes)
 
     def after(self, *steps: Step[object]) -> Self:
-        """Return a copy that also waits for these steps, without getting their results."""
+        """Return a copy that also waits for these steps, without getting their results. This step stays as it is."""
         if not all(isinstance(step, Step) for step in steps):
             raise InvalidTask(f"{self._function}: `after` takes steps. Write .after(function.step(...))")
-        return self._copy(_after=(*self._after, *steps))
+        return self._copy("after", _after=(*self._after, *steps))
 
     def submit(self, *, workflow_id: str = "") -> FunctionTask[R_co]:
         """Submit this step and all that it needs as one workflow, and return the task of this step.
@@ -155,10 +163,11 @@ class Step(Placeholder, Composed, Generic[R_co]):
         return f"<step {self._function}>"
 
     def _as_task(self) -> dict[str, Any]:
-        if self._params or self._after:
+        if self._params or self._after or self._undoes:
             raise InvalidTask(
                 f"{self._function}: this step is a workflow, not one task. Write workflow=step, or step.submit()"
             )
+        check_task(self._lineage, self._function)
         return self._task
 
     def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
@@ -167,6 +176,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         for step in names:
             step._check_unused(self)
         tasks = {name: step._document(names) for step, name in names.items()}
+        check_workflow({step._lineage: step._function for step in names})
         for step in names:
             step._last = self
         for name in {name for step in names for name in step._handled_by} - {step._function for step in names}:
@@ -184,6 +194,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
         for field, advice in _ONLY_FOR_TASKS.items():
             if field in self._task:
                 raise InvalidTask(f"{self._function}: a step can't have the option {field}. {advice}")
+        if self._undoes and self._task.get("when") not in ("failure", "always"):
+            advice = 'Add when="failure" for a rollback, or when="always" for a clean-up'
+            raise InvalidTask(f"{self._function}: a step with undoes must run after a failure. {advice}")
         params, items = {name: written(value) for name, value in self._params.items()}, written(self._items)
         constants = (*params.items(), (item_names(params)[0], items))
         encoded = dict.fromkeys(argument_of(name) for name, value in constants if has_marks(value))
@@ -192,10 +205,11 @@ class Step(Placeholder, Composed, Generic[R_co]):
             "forEach": items,
             "encoded": [*self._task.get("encoded", ()), *encoded] or None,
             "needs": list(dict.fromkeys(names[step] for step in self._after)) or None,
+            **({"undoes": [names[step] for step in self._undoes]} if self._undoes else {}),
         }
 
     def _inputs(self) -> tuple[object, ...]:
-        return self._items, *self._params.values(), *self._after
+        return self._items, *self._params.values(), *self._after, *self._undoes
 
     def _needs(self) -> list[Step[object]]:
         return [step for value in self._inputs() for step in _steps_in(value)]
@@ -215,11 +229,13 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 names[step] = name if number == 1 else f"{name}-{number}"
         return names
 
-    def _copy(self, **changes: object) -> Self:
+    def _copy(self, method: str, **changes: object) -> Self:
+        """Return a changed copy for the caller of this public method."""
         step = copy(self)
         vars(step).update(changes)
         step._check_unused()
         step._check_needs()
+        step._lineage = self._lineage.of_copy(method, sys._getframe(2))
         return step
 
     def _check_parameters(self, steps: Iterable[Step[object]], job_params: Collection[str]) -> None:
@@ -243,6 +259,16 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 f"{self._function}: this step is already in another workflow, and would run again. "
                 "Pass its result from .get() instead, or make a new step with .step() or .map()"
             )
+
+
+def _undone_steps(undoes: object, function: str) -> tuple[Step[object], ...]:
+    if undoes is None:
+        return ()
+    steps = undoes if isinstance(undoes, Sequence) and not isinstance(undoes, str) else [undoes]
+    if odd := [step for step in steps if not isinstance(step, Step)]:
+        advice = "Keep the step in a variable, like deploy = install.step(), and write undoes=[deploy]"
+        raise InvalidTask(f"{function}: undoes takes steps, not {odd[0]!r:.60}. {advice}")
+    return tuple(dict.fromkeys(steps))
 
 
 def _as_argument(value: Any) -> Any:
@@ -338,4 +364,6 @@ def map_step(
     where = f"{step._function}: items"
     checked = _checked(items, hint.in_list(), where)
     warn_of_dict(step._called, checked, hint.in_list(), where)
-    return step._copy(_items=checked)
+    step._items = cast("Placeholder | list[Any]", checked)
+    step._check_needs()
+    return step

@@ -58,7 +58,8 @@ def test_an_option_of_a_function_is_sent_or_refused(recording: Client, way: str)
 
 
 def test_an_option_of_a_step_is_sent(recording: Client) -> None:
-    for name in StepOptions.__optional_keys__:
+    # `undoes` takes steps, and is sent as their names.
+    for name in StepOptions.__optional_keys__ - {"undoes"}:
         with pytest.raises(SentError) as caught:
             recording.submit_workflow(submittable(json.loads).map(["1"]).options(**{name: VALUES[name]}))
         assert f'"{json_name(name)}": {json.dumps(VALUES[name])}' in str(caught.value)

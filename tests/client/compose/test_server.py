@@ -46,7 +46,8 @@ def dts(site: Site) -> Iterator[Client]:
 def test_the_programs_of_the_manual_run(site: Site, dts: Client, programs: Path) -> None:
     env = {**os.environ, "DTS_API_URL": site.url, "DTS_API_TOKEN": site.server.token}
     for name, printed in (("total", "25\n"), ("deploy", ""), ("deploy", "")):
-        assert subprocess.check_output([sys.executable, f"{name}.py"], cwd=programs, env=env, text=True) == printed
+        command = [sys.executable, "-W", "error::UserWarning", f"{name}.py"]
+        assert subprocess.check_output(command, cwd=programs, env=env, text=True) == printed
     scheduled = dts.wait(dts.run_schedule("home"), 60)
     assert (scheduled.result.returned, scheduled.spec.retries) == (5, 3)
     run = dts.run_job("total")

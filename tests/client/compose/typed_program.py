@@ -82,6 +82,11 @@ async def good(dts: Client) -> Task:
     return size.submit("a")
 
 
+def rollbacks() -> None:
+    size.step("a").options(when="failure", undoes=[fetch.step("a"), size.step("b")])
+    size.step("a").options(when="always", undoes=fetch.step("a"))
+
+
 def wrong() -> None:
     size.submit(1)  # wrong
     size.submit()  # wrong
@@ -107,6 +112,8 @@ def wrong() -> None:
     task(retries="many")  # wrong
     size.options(retry_on=[int])  # wrong
     size.options(at_once=2)  # wrong
+    size.step("a").options(when="failure", undoes="fetch")  # wrong
+    size.options(undoes=[fetch.step("a")])  # wrong
     size.step("a").options(task_id="a")  # wrong
     add_up.step([size.step("a"), fetch.step("a")])  # wrong
     add_up.step([size.step("a"), "b"])  # wrong
