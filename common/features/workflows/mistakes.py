@@ -11,8 +11,10 @@ from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
+from common.features.workflows.clean_ups import early_clean_ups
 from common.features.workflows.plain_references import plain_references
-from common.features.workflows.rollbacks import unclear_rollbacks, unseen_failures
+from common.features.workflows.rollbacks import unclear_rollbacks
+from common.features.workflows.unseen_failures import unseen_failures
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import parameter_in
@@ -87,6 +89,7 @@ def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskS
         yield Mistake((*path, "stopAfter"), "stopAfter", phrase("effect.stop-after", english))
     if step.needs:
         yield from _needs_mistakes(path, step, tasks)
+        yield from early_clean_ups(path, step, tasks)
 
 
 def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

@@ -4,7 +4,6 @@ stage5/handlers.lua decides whether a rollback runs. A rollout is a step that wo
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from graphlib import TopologicalSorter
 from itertools import takewhile
 from typing import NamedTuple
 
@@ -65,22 +64,6 @@ def unclear_rollbacks(path: Path, steps: Steps, is_rollout: IsRollout | None = N
             yield Mistake((*path, name, "needs"), "needs", why)
 
 
-def unseen_failures(path: Path, steps: Steps) -> Iterator[Mistake]:
-    """Yield a mistake for each rollback without `needs` that would miss the failure of a later step, like a check."""
-    for name, step in steps.items():
-        if not step.undoes or step.written_needs:
-            continue
-        unseen = _steps_after(steps, step.undoes) - _steps_before(steps, [name])
-        later = [other for other in steps if other in unseen and steps[other].when == "success"]
-        if later:
-            english = (
-                "a failure of {} does not start this rollback. Write `needs: [{}]` if it should, or `needs: {}` if not"
-            )
-            named = ", ".join(later[:MOST_NAMED])
-            why = phrase("effect.unseen-failure", english, named, named, step.undoes[0])
-            yield Mistake((*path, name, "undoes"), "undoes", why)
-
-
 def _has_on_each(step: WorkflowTaskSpec) -> bool:
     return bool(step.on_each)
 
@@ -104,15 +87,6 @@ def _find_doubt(steps: Steps, name: str, is_rollout: IsRollout) -> Doubt | None:
 
 def _steps_before(steps: Steps, names: list[str]) -> set[str]:
     return _reachable(steps, [need for name in names for need in steps[name].needs], lambda _: False)
-
-
-def _steps_after(steps: Steps, names: list[str]) -> set[str]:
-    """Return these steps, and all that need one of them, directly or not."""
-    found = set(names)
-    for name in TopologicalSorter({name: step.needs for name, step in steps.items()}).static_order():
-        if found.intersection(steps[name].needs):
-            found.add(name)
-    return found
 
 
 def _nearest_rollouts(steps: Steps, name: str, is_rollout: IsRollout) -> set[str]:

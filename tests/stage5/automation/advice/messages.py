@@ -176,6 +176,15 @@ STEPS = [
         has(f"{STEP}.when", "failure"),
     ),
     Case("reference.undoes-when", step("undoes: a, «→§1»"), has(f"{STEP}.when", "failure")),
+    Case("reference.undoes-when", step("undoes: a, «→§2»"), has(f"{STEP}.when", "always")),
+    *(
+        Case(
+            "effect.early-clean-up",
+            step(f"when: always, undoes: a, «→{line}»") + "    c: {content: date, needs: a}",
+            has(f"{STEP}.needs", needs),
+        )
+        for line, needs in (("§1", ["c"]), ("§2", ["a"]))
+    ),
     Case(
         "reference.undoes-reached",
         "oneAtATime: true\n"
@@ -194,6 +203,15 @@ STEPS = [
         Case(
             "effect.unseen-failure",
             step(f"when: failure, undoes: a, «→{line}»") + "    c: {content: date, needs: a}",
+            has(f"{STEP}.needs", needs),
+        )
+        for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
+    ),
+    *(
+        Case(
+            "effect.not-undone",
+            step(f"when: failure, undoes: a, «→{line}»")
+            + "    c: {content: date}\n    d: {content: date, when: failure, undoes: c, needs: a}",
             has(f"{STEP}.needs", needs),
         )
         for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
@@ -246,6 +264,7 @@ SCRIPTS = [
 CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
+    "effect.many-not-undone": "stage5/automation/jobs/flows/test_unseen_failures.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
     "effect.late-steps": "stage5/automation/apply/test_assumed.py",
     "effect.late-task": "stage5/automation/apply/test_assumed.py",
