@@ -14,7 +14,8 @@ CHILD = "smoke"
 def rollout_job(random: Random) -> Job:
     """Return a rollout in which some attempts of the machines fail, or the first check after them.
 
-    Half of them begin with an approval, and have a child run of `CHILD`. Some others miss their deadline.
+    Half of them begin with an approval, and have a child run of `CHILD`. Some others miss their deadline,
+    or have a set-up that a clean-up undoes.
     """
     failing = [f"{number}/{attempt}" for number in range(3) for attempt in (1, 2) if random.random() < 0.25]
     deploy = {
@@ -36,6 +37,10 @@ def rollout_job(random: Random) -> Job:
     elif len(failing) == 1:
         tasks["deploy"]["startBy"] = "2000-01-01T00:00:00Z"
         tasks["undo"] |= {"onEach": True, "undoes": ["deploy"]}
+    elif len(failing) == 2:
+        tasks["deploy"]["needs"] = ["up"]
+        tasks["up"] = {"content": "run 0 0", "timeout": 8}
+        tasks["down"] = tasks["up"] | {"needs": ["deploy", "check", "undo"], "when": "always", "undoes": ["up"]}
     return Job.of({"workflow": {"tasks": tasks}, "oneAtATime": random.random() < 0.5})
 
 

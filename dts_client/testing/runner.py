@@ -118,6 +118,8 @@ class Runner:
             call(record, self._needs(record.step or record), self.folder)
 
     def _has_nothing_to_undo(self, record: Record) -> bool:
+        if record.task["when"] != "failure":
+            return False
         steps = [self.records[f"{record.task['workflow']}.{name}"] for name in names_in(record.sent, "undoes")]
         return bool(steps) and not any(part.task["startedAt"] for step in steps for part in step.items or [step])
 

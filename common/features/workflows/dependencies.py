@@ -59,7 +59,7 @@ class WorkflowTaskState:
     """Whether it succeeded without output."""
     progress: TaskProgress | None = field(default=None, kw_only=True)
     undoes: Sequence[str] = field(default=(), kw_only=True)
-    """The steps that it rolls back, if its definition names them."""
+    """The steps that it rolls back or cleans up, if its definition names them."""
 
     @property
     def skipped(self) -> bool:

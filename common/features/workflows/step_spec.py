@@ -337,9 +337,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         if self.allow_failure or getattr(self.only_if, "not_equals", None) is not None:
             yield RELEASES
         if self.undoes:
-            yield UNDOES
-        if self.undoes and self.when == "always":
-            yield CLEAN_UP_UNDOES
+            yield from (UNDOES, CLEAN_UP_UNDOES) if self.when == "always" else (UNDOES,)
 
 
 STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fields.keys())

@@ -25,7 +25,7 @@ def unused_rollbacks(tasks: Sequence[WorkflowTaskState], rollouts: Collection[st
         steps.setdefault(_step_of(task.name), []).append(task)
     warned = {json_object(line).get("step") for line in stored.splitlines()}
     for name, machines in steps.items():
-        is_rollback = machines[0].undoes or (name in rollouts and machines[0].when == "failure")
+        is_rollback = machines[0].when == "failure" and (machines[0].undoes or name in rollouts)
         is_unused = all(task.status is Status.CANCELLED and not task.attempt for task in machines)
         if is_rollback and is_unused and name not in warned and (begun := _begun_before(name, steps)):
             yield json.dumps({"kind": ROLLBACK_SKIPPED, "step": name, "begun": begun[:MOST_NAMED]}) + "\n"

@@ -51,6 +51,7 @@ local Rollbacks = require 'stage5.rollbacks'
 local RunOrder = require 'stage5.run_order'
 local Runs = require 'stage5.runs'
 local Status = require 'lib.status'
+local SetUps = require 'stage5.set_ups'
 local Steps = require 'stage5.steps'
 local SubtaskWarnings = require 'stage5.subtask_warnings'
 local Time = require 'lib.time'
@@ -755,6 +756,20 @@ end
 -- The plan has reached a task with `when: failure`. May add followers.
 function Hooks.may_retry.clean_up(id, workflow, plan)
   return Rollbacks.redo_undone(id, workflow, plan)
+end
+
+-- The plan has reached a step with `when: always`.
+function Hooks.may_retry.tear_down(id, workflow, plan)
+  if hmget(space .. 'task:' .. id, 'undoes') then
+    SetUps.note_clean_up(id, workflow, plan)
+  end
+end
+
+-- The plan has all followers of its tasks. May add more, and is then called again.
+function Hooks.may_retry.set_ups(plan)
+  if plan.tear_downs then
+    SetUps.redo_needed(plan)
+  end
 end
 
 -- Returns how many more tasks a bulk retry must reserve room for with this one, or a false value.

@@ -112,6 +112,8 @@ local function plan_for(ids)
           hmget(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')
         if when == 'failure' and not Hooks.may_retry.clean_up(id, workflow, plan) then
           return
+        elseif when == 'always' and workflow then
+          Hooks.may_retry.tear_down(id, workflow, plan)
         end
         if status and not deleted and not seen[id] then
           if Status.final[status] and (reason == 'SKIPPED' or when == 'always' or when == 'failure') then
@@ -129,6 +131,9 @@ local function plan_for(ids)
       seen[list] = true
     end
     at = at + 1
+    if not queue[at] then
+      Hooks.may_retry.set_ups(plan)
+    end
   end
   return plan
 end

@@ -104,7 +104,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
 
     In a run with steps, the steps that were skipped because of the failure now continue. Steps that need the retried
     one and have `when: always` or `when: failure` run again, and the retry is refused while one of them is ready or
-    running. No other successful step is repeated, unless a step with `onEach: {reached: STEP}` has rolled it back.
+    running. No other successful step is repeated, unless a rollback, or a clean-up with `undoes`, has undone it.
 
     A retry of many tasks stops when the queue is three quarters full, so that new work still fits. The tasks of one
     workflow are always retried together. Several runs of one job are retried oldest first, but may run at the same

@@ -2,7 +2,7 @@
 
 For a start, any earlier step counts as the guarded work, and so does a child run that was only opened.
 For a rollback with `undoes`, only those steps count. For a skip, only commands count.
-Skips because of `reached` belong to I41.
+Skips because of `reached` belong to I41, and so does work that a retry repeats without its set-up.
 """
 
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from functools import lru_cache
 from common.domain.ids import name_of
 from common.domain.status import Status, Verb
 from common.text.timestamps import to_seconds_or_zero
-from dts_tools.doctor.history.invariants import I4, I50, Violation
+from dts_tools.doctor.history.invariants import I4, I41, I50, Violation
 from dts_tools.doctor.history.records import Entry, StoredTask, TaskRecords
 from dts_tools.doctor.history.rollbacks import follows_later_step, real_starts
 from dts_tools.doctor.history.trust import Lookup
@@ -32,6 +32,10 @@ class HandlerCheck:
         """Each retry of a task that had succeeded, because of a later step."""
         self._work: dict[str, list[float]] = {}
         """When the commands of each step have started, unless it is a handler."""
+        self._clean_ups: list[tuple[str, StoredTask, list[Entry]]] = []
+        """Each step with `when: always` and `undoes`, and the starts of its command."""
+        self._retries: dict[str, list[float]] = {}
+        """When each step that is no handler was retried."""
         self._steps_before = lru_cache(maxsize=100)(self._find_steps)
 
     def note(self, life: TaskRecords) -> None:
@@ -52,6 +56,9 @@ class HandlerCheck:
                 self._skips.append((life.task_id, task, last))
         elif task.when != "always":
             self._work[life.task_id] = [entry.at for entry in real_starts(life.entries)]
+            self._retries[life.task_id] = [entry.at for entry in life.entries if entry.verb is Verb.RETRY]
+        elif task.undoes:
+            self._clean_ups.append((life.task_id, task, real_starts(life.entries)))
 
     def violations(self) -> Iterator[Violation]:
         """Yield the handlers that ran without a reason, or were skipped in spite of one."""
@@ -62,6 +69,20 @@ class HandlerCheck:
             if seen := self._why_wrong(task_id, task, skip):
                 yield Violation(I50, task_id, seen, (skip.raw,))
         yield from self._needless_starts()
+        for task_id, task, starts in self._clean_ups:
+            for start in starts:
+                if seen := self._missing_set_up(task, start.at):
+                    yield Violation(I41, task_id, seen, (start.raw,))
+
+    def _missing_set_up(self, clean_up: StoredTask, cleaned_at: float) -> str:
+        """Describe a need of a clean-up that has started after it, although no retry had repeated the set-up."""
+        for set_up in self._retries.keys() & ([clean_up.reached] if clean_up.reached else _tasks_to_undo(clean_up)):
+            redone_at = min((at for at in self._retries[set_up] if at >= cleaned_at), default=self._now)
+            for work in clean_up.needs:
+                has_started = any(cleaned_at < at < redone_at for at in self._work.get(work, ()))
+                if has_started and set_up in (self._steps_before(self._steps[work][0]) or ()):
+                    return f"it has undone {set_up}, but the retry of {work} did not redo that task"
+        return ""
 
     def _needless_starts(self) -> Iterator[Violation]:
         for task_id, task, start in self._handlers:
@@ -81,8 +102,8 @@ class HandlerCheck:
     def _has_rollback(self, task_id: str, task: StoredTask, cause: str) -> bool:
         """Return False only if the task `cause` is in Redis, and does not undo this one."""
         when, reached, undoes = self._lookup(f"task:{cause}", "when", "reached", "undoes")
-        is_named = reached == task_id or _step_of(task_id, task) in undoes.split()
-        return cause not in self._steps or (when == "failure" and is_named)
+        is_named = (when == "failure" and reached == task_id) or _step_of(task_id, task) in undoes.split()
+        return cause not in self._steps or is_named
 
     def _is_reused(self, task_id: str) -> bool:
         return self._lookup(f"task:{task_id}", "step")[0].startswith('{"kind":"reuse"')

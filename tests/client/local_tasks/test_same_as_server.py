@@ -54,6 +54,8 @@ def by_hand(shop: Any) -> Any:
         "rollback": step(needs="after-failure", when="failure"),
         "undoes-build": step(needs="missing", undoes="build", when="failure"),
         "undoes-nothing": step(undoes="after-failure", when="failure"),
+        "cleans-up-build": step(needs="missing", undoes="build", when="always"),
+        "cleans-up-nothing": step(undoes="after-failure", when="always"),
         "no-rollback": step(needs="build", when="failure"),
         "uses-failure": step(params={"value": {"task": "missing"}}, when="always"),
     }

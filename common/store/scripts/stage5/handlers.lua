@@ -235,7 +235,8 @@ end
 -- the causes for which it is skipped, or nothing.
 local function check(task, causes)
   redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
-  task.undoes = hmget(task.key, 'undoes')
+  -- The `undoes` of a clean-up matters only for a retry.
+  task.undoes = task.when == 'failure' and hmget(task.key, 'undoes')
   local needless = why_needless(task, causes)
   if needless and task.when == 'failure' then
     warn_of_skip(task)

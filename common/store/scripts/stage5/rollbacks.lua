@@ -1,6 +1,6 @@
 -- Retries after a rollback. A rollback says what it is for by `undoes`, or by `onEach: {reached: STEP}`; each of its tasks
 -- then has the id of STEP's task for the same machine in `reached`. Once it has begun, that work counts as undone, and a
--- retry redoes it. After any other rollback, a retry warns of the work that it keeps.
+-- retry redoes it. After any other rollback, a retry warns of the work that it keeps. set_ups.lua has the rule for clean-ups.
 local Beginnings = require 'stage5.beginnings'
 local Handlers = require 'stage5.handlers'
 local Status = require 'lib.status'
@@ -21,10 +21,10 @@ local function tasks_to_undo(needs, undoes, workflow)
   return ids
 end
 
--- Returns whether this task has rolled back, wholly or in part, the work that it names.
+-- Returns whether this task has rolled back or cleaned up, wholly or in part, the work that it names.
 local function has_undone_work(task)
   local reached, undoes, when = hmget(task, 'reached', 'undoes', 'when')
-  return (reached or undoes) and when == 'failure' and Beginnings.began_since(task, '')
+  return (undoes or reached and when == 'failure') and Beginnings.began_since(task, '')
 end
 
 -- Called with each task that a retry repeats because of a rollback. It gets a new child run, and if it is a rollback
@@ -54,8 +54,9 @@ local function redo(plan, id, follows)
   end
 end
 
--- Called when a retry reaches a task with `when: failure`. The work that it has rolled back runs again too. Returns
--- false if it has begun in the child run of a machine instead, because only a new child run can follow that.
+-- Called when a retry reaches a task with `when: failure`, or needs the set-up of a clean-up. The work that this task has
+-- undone runs again too. Returns false if it has begun in the child run of a machine instead, because only a new child
+-- run can follow that.
 local function redo_undone(id, workflow, plan)
   local task = space .. 'task:' .. id
   plan.clean_ups = plan.clean_ups or {}
@@ -126,7 +127,7 @@ local function warn_of_reused_steps(id, workflow)
   end
 end
 
--- Called after a retry. `plan.clean_ups` has the earlier status of each task with `when: failure` that it has reached.
+-- Called after a retry. `plan.clean_ups` has the earlier status of each task that `redo_undone` was called with.
 -- A task whose rollbacks had all succeeded has nothing left to undo.
 local function on_retried(plan, reopened)
   local undone = {}
@@ -196,5 +197,5 @@ end
 return {
   start_afresh = start_afresh, redo_undone = redo_undone, drop_from_kept = drop_from_kept,
   machine_and_step = machine_and_step, on_retried = on_retried, check_plain_rollbacks = check_plain_rollbacks,
-  step_of = step_of, tasks_to_undo = tasks_to_undo,
+  step_of = step_of, tasks_to_undo = tasks_to_undo, has_undone_work = has_undone_work, with_all_needs = with_all_needs,
 }

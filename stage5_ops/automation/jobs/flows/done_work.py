@@ -120,14 +120,14 @@ class DoneWork:
             raise InvalidWorkflow(phrase("once.step-no-files", english, note, user, _job_of(step)))
 
     def _check_not_undone(self, task_id: str, obstacle: Obstacle) -> None:
-        """Raise InvalidWorkflow if the task that has done the work is a step, and was rolled back since."""
+        """Raise InvalidWorkflow if the task that has done the work is a step, and was undone since."""
         for step_id, run in self._steps_around(task_id):
             name = name_of(step_id, run.workflow_id).partition(".")[0]
             rollbacks = [member.name for member in self._store.members(run) if name in member.undoes]
             for rollback in (task_id_of(run.workflow_id, member) for member in rollbacks):
                 if self._last_start(rollback) >= self._first_success(step_id):
                     english = (
-                        "{0} has done this work, and {1} has rolled it back. "
+                        "{0} has done this work, and {1} has undone it. "
                         "To do it again: `dts run {2} -p NAME=VALUE --again`. Then retry this run"
                     )
                     text = phrase("once.step-undone", english, obstacle.run_name, rollback, obstacle.job_id)

@@ -89,14 +89,24 @@ class OldRun:
                 found.undone = True
         return found
 
-    def rollback_of(self, step: str) -> str:
-        """Return the step that names this one in `undoes` and has run since its last attempt; or ''."""
-        for task in self.tasks:
-            if step in task.undoes and task.started_at:
-                return step_name(task.name)
+    def undone_by(self, step: str) -> list[str]:
+        """Return the steps that name this one in `undoes` and have run since its last attempt."""
+        names = [step_name(task.name) for task in self.tasks if step in task.undoes and task.started_at]
+        names += [step_name(task.name) for task in self.tasks if self._is_earlier_clean_up(task.name, step)]
         # A retry has reset the rollback, and has warned of the reused steps, which it could not repeat.
         warnings = map(json_object, self.stored.warnings_json.splitlines())
-        return next((str(warning["step"]) for warning in warnings if step in warning.get("undone", ())), "")
+        names += [str(warning["step"]) for warning in warnings if step in warning.get("undone", ())]
+        return list(dict.fromkeys(names))
+
+    def _is_earlier_clean_up(self, task_name: str, set_up: str) -> bool:
+        """Return whether this task stands for a clean-up of an earlier run. Such a task has no `undoes` of its own."""
+        name = step_name(task_name)
+        step = self.steps[name]
+        is_copy = self._origin and name in (*self._origin["reused"], *self._origin["waived"])
+        if not (is_copy and step.when == "always" and set_up in step.undoes):
+            return False
+        task = read_result(self._store, self.ref, task_name)
+        return task.is_waived or not was_needless(task)
 
     def _check_not_reused(self, step: str) -> None:
         """Waiving a step whose copy was not made would drop a result that exists."""

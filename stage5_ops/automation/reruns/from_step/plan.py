@@ -10,6 +10,7 @@ from common.domain.tracing import caller
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.jobs.repeat import Repeat
 from common.features.stage5.teams.names import Names
+from common.features.workflows.clean_ups import work_between
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import tasks_to_retry
 from common.features.workflows.steps import step_name
@@ -146,7 +147,7 @@ class Rerun:
             )
             raise InvalidWorkflow(phrase("rerun.rollout", english, name))
         ended = self.old.read_step(name, allows_failure=step.allow_failure)
-        if ended.has_result and (rollback := self.old.rollback_of(name)):
+        if ended.has_result and (rollback := self._undoing_step(name)):
             english = "{1} has undone {0} in {2}, so its result can't be reused; start from {0} too"
             raise InvalidWorkflow(phrase("rerun.rolled-back", english, name, rollback, self.old.name))
         has_approval = step.approval or any(job.approvals for job in jobs)
@@ -156,6 +157,14 @@ class Rerun:
             )
             raise InvalidWorkflow(phrase("rerun.approval", english, name))
         return ended
+
+    def _undoing_step(self, name: str) -> str:
+        """Return a rollback of this step, or its clean-up if the new run has work that needs it; or ''."""
+        for other in self.old.undone_by(name):
+            is_clean_up = self.old.steps[other].when == "always"
+            if not is_clean_up or work_between(self.workflow.tasks, name, other).intersection(self.runs):
+                return other
+        return ""
 
     def _has_changed(self, name: str) -> bool:
         step = self.workflow.tasks[name]

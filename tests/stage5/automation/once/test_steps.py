@@ -192,16 +192,17 @@ def test_a_rollback_leaves_the_work_of_another_run_alone(pay: Payouts) -> None:
     assert not found.get("warnings")
 
 
-def test_work_that_was_rolled_back_is_neither_repeated_nor_green(pay: Payouts) -> None:
-    pay.submit(ROLLED_BACK)
+@pytest.mark.parametrize("when", ["failure", "always"])
+def test_work_that_was_undone_is_neither_repeated_nor_green(pay: Payouts, when: str) -> None:
+    pay.submit(ROLLED_BACK | {"refund": ROLLED_BACK["refund"] | {"when": when}})
     pay.pay()
     pay.finish("w.check", ok=False)
     pay.finish("w.refund")
     pay.retry()
-    assert pay.ready() == []
+    assert pay.ready() == (["w.refund"] if when == "always" else [])
     status, error = pay.end("w.pay")
     assert status is Status.FAILED
-    assert "w.refund has rolled it back" in error
+    assert "w.refund has undone it" in error
 
 
 def test_a_step_gives_its_turn_to_the_run_that_it_waits_for(pay: Payouts) -> None:

@@ -24,6 +24,17 @@ def test_a_step_that_was_rolled_back_is_not_reused(office: Pipelines) -> None:
 
 
 @pytest.mark.long
+def test_a_set_up_that_was_cleaned_up_is_reused_only_if_no_step_needs_it(office: Pipelines) -> None:
+    down = {"undoes": "convert", "needs": "load", "when": "always"}
+    old = office.ended(ETL | {"down": down, "mail": {"needs": ["load", "down"]}}, "mail")
+    assert "down has undone convert in etl#1" in office.why_not(old, "load")
+    new = office.again(old, "mail")
+    assert office.play(new) == ["mail"]
+    assert "down has undone convert in etl#2" in office.why_not(new, "load")
+    assert office.play(office.again(new, "convert")) == ["convert", "load", "down", "mail"]
+
+
+@pytest.mark.long
 def test_a_reused_step_is_rolled_back_and_a_retry_says_that_it_stays_undone(office: Pipelines) -> None:
     old = office.ended(ETL | {"back": {"undoes": "convert", "needs": "load", "when": "failure"}})
     new = office.again(old, "load")

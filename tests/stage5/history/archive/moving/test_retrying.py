@@ -83,6 +83,20 @@ def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, eac
 
 
 @pytest.mark.long
+@STATES
+@pytest.mark.parametrize(("failing", "expected"), [("work", "PENDING"), ("down", "SUCCESS")])
+def test_the_set_up_of_a_clean_up_comes_back(world: World, timing: Timing, failing: str, expected: str) -> None:
+    world.plain.announce("manager", STAGE_5_FEATURES, [], 600)
+    down = {"needs": ["work"], "when": "always", "undoes": ["up"]}
+    world.workflow("w", up={}, fill={"needs": ["up"]}, work={"needs": ["fill"]}, down=down)
+    for name in ("up", "fill", "work", "down"):
+        world.run(f"w.{name}", LONG, fails=name == failing)
+    world.settle(timing)
+    assert world.store.retry([f"w.{failing}"], "ann") == [Answer.OK]
+    assert {world.status(f"w.{name}") for name in ("up", "fill", "work")} == {expected}
+
+
+@pytest.mark.long
 def test_a_task_that_began_to_need_a_stub_follows_it(world: World) -> None:
     world.ended("a", fails=True)
     world.settle(HASH_LEAVES)
