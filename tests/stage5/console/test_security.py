@@ -270,9 +270,9 @@ def test_a_signature_is_valid_only_for_its_kind() -> None:
     assert (signer.opened("pending", sealed), signer.opened("session", sealed)) == ({"name": "ann"}, {})
 
 
-def test_only_fields_for_secrets_are_emptied_by_going_back() -> None:
+def test_only_secrets_and_choices_of_work_are_emptied_by_going_back() -> None:
     """A browser restores the other fields of a form, so one that it resets is easily overlooked."""
     templates = (Path(__file__).parents[3] / "stage5_ops").rglob("*.html")
     tags = [tag for path in templates for tag in re.findall('<[^<]*autocomplete="off"', path.read_text())]
     names = sorted(re.findall('(?:name|action)="([^"]+)"', tag)[0] for tag in tags)
-    assert names == ["/secrets", "header", "lines", "link", "url"]
+    assert names == ["/days/close", "/repairs", "/secrets", "/tasks/retry", "header", "lines", "link", "url"]

@@ -128,7 +128,13 @@ def test_the_page_lists_runs_with_their_figures_also_after_the_job_is_deleted(
     browser: Browser, backend: ConsoleBackend
 ) -> None:
     play(backend, "report", "-+++", day="2027-01-03")
-    shown = ("75 % succeeded in the last 4 runs", "day=2027-01-03", ">mia<", "exit code 3", "HTTP 503 from the supplier")
+    shown = (
+        "75 % succeeded in the last 4 runs",
+        "day=2027-01-03",
+        ">mia<",
+        "exit code 3",
+        "HTTP 503 from the supplier",
+    )
     page = browser.get("/jobs/report").text
     assert [one for one in shown if one not in page] == []
     browser.post("/jobs/report/delete", revision="1")
