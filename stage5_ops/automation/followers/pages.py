@@ -2,13 +2,19 @@
 
 from contextlib import suppress
 
+from flask import g
+
 from common.domain.errors import DtsError
 from stage5_ops.automation.followers.documents import Follower, FollowerStart, RunLinks
 from stage5_ops.automation.followers.operations import StoreFollowers
+from stage5_ops.automation.open_work.console.pages import missing_runs
+from stage5_ops.automation.open_work.operations import MOST_LISTED, StoreOpenWork
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
 LISTED = 3
+MOST_CHAINS = 20
+"""Of how many waiting followers a page reads the further followers. Each takes a call."""
 
 
 def followers_of(visit: PageRequest, job_id: str) -> list[Follower]:
@@ -35,5 +41,31 @@ def run_links(visit: PageRequest, run: Run) -> RunLinks | None:
     return None
 
 
-TEMPLATE_GLOBALS = {"followers_of": followers_of, "missed_starts": missed_starts, "run_links": run_links}
+def leader_with_missing_runs(visit: PageRequest, follower_id: str) -> str:
+    """Return a job with missing runs that this one follows for each day, or ''. A page reads those jobs once."""
+    if "leaders_with_missing_runs" not in g:
+        g.leaders_with_missing_runs = {}
+        with suppress(DtsError):
+            g.leaders_with_missing_runs = _leaders_by_follower(visit) if missing_runs(visit) else {}
+    return str(g.leaders_with_missing_runs.get(follower_id, ""))
+
+
+def _leaders_by_follower(visit: PageRequest) -> dict[str, str]:
+    jobs = StoreOpenWork.on(visit.context.service).open_work("", MOST_LISTED, 1, all_reasons=True)["jobs"]
+    leaders = {follower: job["jobId"] for job in jobs for follower in job["work"][0].get("followers", ())}
+    for direct, leader in list(leaders.items())[:MOST_CHAINS]:
+        waiting = {direct}
+        for follower in followers_of(visit, direct):
+            if follower["after"] in waiting and follower["when"] != "failure":
+                waiting.add(follower["jobId"])
+                leaders.setdefault(follower["jobId"], leader)
+    return leaders
+
+
+TEMPLATE_GLOBALS = {
+    "followers_of": followers_of,
+    "leader_with_missing_runs": leader_with_missing_runs,
+    "missed_starts": missed_starts,
+    "run_links": run_links,
+}
 PAGES: list[PageRoute] = []

@@ -8,7 +8,6 @@ from flask import g
 from common.domain.errors import DtsError, Rejected
 from common.domain.status import Status
 from common.service.tasks import TaskService
-from stage5_ops.automation.followers.pages import followers_of
 from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.console.questions import work_of_runs
 from stage5_ops.automation.open_work.model import (
@@ -24,8 +23,6 @@ from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
 LISTED = 10
-MOST_CHAINS = 20
-"""Of how many waiting followers a page reads the further followers. Each takes a call."""
 
 
 def missing_runs(visit: PageRequest) -> dict[str, int] | None:
@@ -48,27 +45,6 @@ def missing_runs_in(service: TaskService) -> dict[str, int]:
     # Task-managers of an earlier version have only the slower list.
     found = StoreOpenWork.on(service).open_work("", MOST_LISTED, 1, all_reasons=True)
     return {job["jobId"]: job["count"] for job in found["jobs"]}
-
-
-def leader_with_missing_runs(visit: PageRequest, follower_id: str) -> str:
-    """Return a job with missing runs that this one follows for each day, or ''. A page reads those jobs once."""
-    if "leaders_with_missing_runs" not in g:
-        g.leaders_with_missing_runs = {}
-        with suppress(DtsError):
-            g.leaders_with_missing_runs = _leaders_by_follower(visit) if missing_runs(visit) else {}
-    return str(g.leaders_with_missing_runs.get(follower_id, ""))
-
-
-def _leaders_by_follower(visit: PageRequest) -> dict[str, str]:
-    jobs = StoreOpenWork.on(visit.context.service).open_work("", MOST_LISTED, 1, all_reasons=True)["jobs"]
-    leaders = {follower: job["jobId"] for job in jobs for follower in job["work"][0].get("followers", ())}
-    for direct, leader in list(leaders.items())[:MOST_CHAINS]:
-        waiting = {direct}
-        for follower in followers_of(visit, direct):
-            if follower["after"] in waiting and follower["when"] != "failure":
-                waiting.add(follower["jobId"])
-                leaders.setdefault(follower["jobId"], leader)
-    return leaders
 
 
 def left_by_cancel(visit: PageRequest, *run_ids: str) -> list[OpenWork]:
@@ -103,7 +79,6 @@ def work_of_failures(visit: PageRequest, runs: Iterable[Run]) -> dict[RunRef, Wo
 
 TEMPLATE_GLOBALS = {
     "days_of": days_of,
-    "leader_with_missing_runs": leader_with_missing_runs,
     "left_by_cancel": left_by_cancel,
     "missing_runs": missing_runs,
     "repair_rule_of": repair_rule_of,
