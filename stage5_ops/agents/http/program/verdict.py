@@ -10,11 +10,15 @@ from dts_client.pool import Response
 from stage5_ops.agents.http.program.body import Body
 from stage5_ops.agents.http.program.encoders import parse_content_type, parse_json
 from stage5_ops.agents.http.program.messages import MAY_GO_ON, CallFailed, Unchecked
+from stage5_ops.agents.http.program.words import Place, find_words, has_words
 
 _CODES = ("code", "errcode", "errorCode", "errno", "statusCode")
 _GOOD_CODES = ("", "ok", "success")
 _FLAGS = ("success", "ok")
 _MESSAGES = ("msg", "message", "errmsg", "detail")
+_SET_JSON = "Say in `expect.json` what a good answer contains"
+_DEEPEST_FLAG = 5
+_LONGEST_SHOWN = 200
 _NOT_JSON = object()
 _UNREADABLE_JSON = object()
 _MISREAD_JSON = re.compile(r'[\s\0\ufffd[]*\{[\s\0]*"')
@@ -46,15 +50,16 @@ def check_body(response: Response, body: Body, expect: Mapping[str, Any]) -> str
     may_be_cut = not body.has_end_mark and not isinstance(document, dict | list)
     if may_be_cut and document is _NOT_JSON and _begins_as_json(response, body):
         raise CallFailed(f"the answer broke off before the end of its JSON. {MAY_GO_ON}")
-    if "text" in expect:
-        _check_text(expect["text"], body)
+    text_warning = _check_text(expect["text"], document, body) if "text" in expect else ""
     if "json" in expect:
         _check_json(expect["json"], document, body)
     # Every object contains the empty one.
     has_json_test = expect.get("json", {}) != {}
+    if text_warning and not has_json_test:
+        return text_warning
     is_tested = has_json_test or "text" in expect
     if not is_tested and response.status < 300 and (sign := next(_signs_of_failure(document), "")):
-        return f"the answer has {sign}, which looks like a failure. Say in `expect.json` what a good answer contains"
+        return _failure_warning(sign, _SET_JSON)
     if not is_tested and response.status == 202 and "status" not in expect:
         return "HTTP 202 means that the work is not done yet. If that is enough, set `expect: {status: 202}`"
     if may_be_cut and not has_json_test:
@@ -88,20 +93,57 @@ def _document_in(body: Body) -> Any:
         return _UNREADABLE_JSON
 
 
-def _check_text(expected: str, body: Body) -> None:
+def _check_text(expected: str, document: Any, body: Body) -> str:
+    """Raise CallFailed or Unchecked if the words are missing. Returns a warning if they prove nothing, or ''."""
     wanted = expected.strip().replace("\r\n", "\n")
-    if _has_words(body.text.replace("\r\n", "\n"), wanted):
-        return
+    place = find_words(body.text, wanted)
+    if place is Place.KEY:
+        return _key_warning(wanted, document)
+    if place is Place.MARKUP:
+        return _markup_warning(wanted, body)
+    if place is Place.TEXT:
+        is_denied = isinstance(document, dict) and wanted in _FLAGS and _means_failure(wanted, document.get(wanted))
+        return _key_warning(wanted, document) if is_denied else ""
     if body.is_too_large or (body.problem and not wanted.isascii()):
         raise Unchecked(f"`expect.text` can't be checked: the answer {body.problem}")
     raise CallFailed(f"the answer does not contain the words {_shown(wanted)}; it is {_shown(body.text.strip())}")
 
 
-def _has_words(text: str, words: str) -> bool:
-    """The word "ok" is not in "broken". Only ASCII counts, because Chinese has no blanks between words."""
-    before = r"\b" if re.match(r"\w", words[0], re.ASCII) else ""
-    after = r"\b" if re.match(r"\w", words[-1], re.ASCII) else ""
-    return bool(re.search(before + re.escape(words) + after, text, re.ASCII))
+def _key_warning(words: str, document: Any) -> str:
+    advice = _SET_JSON
+    if good := _good_flag(words, document, _DEEPEST_FLAG):
+        line = json.dumps(good, ensure_ascii=False)
+        if len(line) <= _LONGEST_SHOWN:
+            advice = f"In `expect`, replace `text` with `json: {line}`"
+    if sign := next(_signs_of_failure(document), ""):
+        return _failure_warning(sign, advice)
+    return f"the words of `expect.text` are only in a key of the answer, which a failure can have too. {advice}"
+
+
+def _good_flag(words: str, document: Any, depth: int) -> dict[str, Any]:
+    """Return the `expect.json` for a key that has the words and says yes or no, or {} if that is unknown."""
+    if not isinstance(document, dict) or not depth:
+        return {}
+    for key, value in document.items():
+        if has_words(key, words) and value in (True, "true"):
+            return {key: value}
+        if key == words and key in _FLAGS and value is False:
+            return {key: True}
+    for key, value in document.items():
+        if inner := _good_flag(words, value, depth - 1):
+            return {key: inner}
+    return {}
+
+
+def _markup_warning(words: str, body: Body) -> str:
+    advice = "Check the output, and choose words that only a good answer shows, or write them with their markup"
+    if flag := re.search(rf"<((?:\w{{1,20}}:)?{re.escape(words)})>(?:true|false)</\1>", body.text):
+        advice = f'In `expect`, write `text: "<{flag[1]}>true</{flag[1]}>"`'
+    return f"the words of `expect.text` are only in the answer's markup, which an error page can have too. {advice}"
+
+
+def _failure_warning(sign: str, advice: str) -> str:
+    return f"the answer has {sign}, which looks like a failure. {advice}"
 
 
 def _check_json(expected: Any, document: Any, body: Body) -> None:
@@ -169,4 +211,4 @@ def _means_failure(key: str, value: Any) -> bool:
 def _shown(value: Any) -> str:
     """Return a value whole or not at all, because a secret that is cut might not be masked."""
     text = json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= 200 else "a long value"
+    return text if len(text) <= _LONGEST_SHOWN else "a long value"

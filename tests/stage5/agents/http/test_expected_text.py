@@ -1,0 +1,130 @@
+"""`expect.text` reads an answer as a person does, and warns if only its markup has the words."""
+
+import json
+import time
+
+import pytest
+
+from common.domain.status import Status
+from stage5_ops.agents.http.program.words import Place, find_words
+from tests.stage5.agents.http.application import JSON, Application, whole
+from tests.stage5.agents.http.conftest import Caller
+
+pytestmark = pytest.mark.long
+
+HTML = "Content-Type: text/html"
+PLAIN = "Content-Type: text/plain"
+XML = "Content-Type: text/xml"
+LOGIN = '<form><button class="btn btn-success">Log in</button></form>'
+IN_MARKUP = "only in the answer's markup"
+FLAG = 'replace `text` with `json: {"success": true}`'
+FOUND = {
+    "escaped json": ("同步成功", json.dumps({"msg": "同步成功"}), JSON),
+    "json as html": ("同步成功", json.dumps({"data": [{"msg": "同步成功"}]}), HTML),
+    "escaped slash": ("3/3 done", r'{"msg": "3\/3 done"}', JSON),
+    "after an escaped line break": ("success", r'{"log": "import\nsuccess"}', JSON),
+    "number": ("1.10", '{"1.10": 1.10}', JSON),
+    "boolean": ("true", '{"true": true}', JSON),
+    "key and value": ("success", '{"success": true, "code": 1, "msg": "success"}', JSON),
+    "entity": ("Import terminé", "Import termin&eacute;", HTML),
+    "entity in a page": ("Import terminé", "<p>Import&nbsp;termin&#233;</p>", HTML),
+    "quotes": ('Import "a" done', "<p>Import &quot;a&quot; done</p>", HTML),
+    "split by tags": ("Import finished", "<p><b>Import</b> fin<i>ished</i></p>", HTML),
+    "split by lines": ("Import is finished", "Import<br>is\r\n   finished", HTML),
+    "between tags": ("success", "<span>Status</span><span>success</span>", HTML),
+    "title": ("success", "<title>success</title>", HTML),
+    "after a script": ("success", "<script>if (a<b) {}</script>success &", HTML),
+    "after an odd section": ("success", "<![x]><![ ]><p>success</p>", HTML),
+    "after a huge reference": ("success", f"<p>&#{'9' * 5000}; success</p>", HTML),
+    "after an image": ("success", f'<img src="data:,{"A" * 50_000}">success', HTML),
+    "cdata": ("SUCCESS", "<xml><code><![CDATA[SUCCESS]]></code></xml>", XML),
+    "plain text": ("success", "rows<limit, success, time>0", PLAIN),
+    "plain text as html": ("success", "sent to <success@example.com>", HTML),
+    "words with tags": ("<state>OK</state>", "<a><state>OK</state></a>", XML),
+    "words with an attribute": ('state="OK"', '<a state="OK"/>', XML),
+    "words with a key": ('"code":0', '{"code":0}', JSON),
+    "words in quotes": ('"ok"', '{"state":"ok"}', JSON),
+}
+DOUBTFUL = {
+    "login": (LOGIN, HTML, IN_MARKUP),
+    "login as plain text": (LOGIN, PLAIN, IN_MARKUP),
+    "script": ("<h1>Error</h1><script>$.ajax({success: function () {}})</script>", HTML, IN_MARKUP),
+    "style": ("<style>.success {color: green}</style>Error", HTML, IN_MARKUP),
+    "comment": ("<!-- a > success -->Error", HTML, IN_MARKUP),
+    "attribute": ('<img alt="a > success">Error', HTML, IN_MARKUP),
+    "xml": ("<r><success>true</success></r>", XML, 'write `text: "<success>true</success>"`'),
+    "soap": ("<s:Body><m:success>false</m:success></s:Body>", XML, '`text: "<m:success>true</m:success>"`'),
+    "false": ('{"success": false, "code": 500}', JSON, 'the answer has "success": false, which looks like a failure'),
+    "false as html": ('{"success": false}', HTML, FLAG),
+    "false and a message": ('{"success": false, "msg": "no success"}', JSON, "looks like a failure"),
+    "true": ('{"success": true}', JSON, FLAG),
+    "nested": ('{"data": {"success": true}}', JSON, '`json: {"data": {"success": true}}`'),
+    "count": ('{"success": 17}', JSON, "Say in `expect.json` what a good answer contains"),
+}
+MISSING = {
+    "two values": ("Import done", '["Import", "done"]'),
+    "two cells": ("success", "<td>suc</td><td>cess</td>"),
+    "part of a word": ("success", "<p>un&#115;uccessful</p>"),
+    "escaped key": ("成功", json.dumps({"成功": False})),
+    "escaped markup": ("<state>OK</state>", "<p>&lt;state&gt;OK&lt;/state&gt;</p>"),
+    "other spacing of a key": ('"code":0', '{"code": 0}'),
+}
+
+
+@pytest.mark.parametrize("case", FOUND)
+def test_words_that_a_reader_sees_are_a_success(case: str, call: Caller, app: Application) -> None:
+    words, answer, content_type = FOUND[case]
+    app.answers(whole(answer.encode(), content_type))
+    result = call({"url": app.url, "expect": {"text": words}}).result()
+    assert (result.status, result.error, result.warnings) == (Status.SUCCESS, "", ())
+
+
+@pytest.mark.parametrize("case", DOUBTFUL)
+def test_words_in_markup_or_a_key_are_a_success_with_a_warning(case: str, call: Caller, app: Application) -> None:
+    answer, content_type, message = DOUBTFUL[case]
+    app.answers(whole(answer.encode(), content_type))
+    result = call({"url": app.url, "expect": {"text": "success"}}).result()
+    (warning,) = result.warnings
+    assert (result.status, warning.kind) == (Status.SUCCESS, "http-answer")
+    assert message in warning.message
+
+
+@pytest.mark.parametrize("case", MISSING)
+def test_decoding_does_not_invent_words(case: str, call: Caller, app: Application) -> None:
+    words, answer = MISSING[case]
+    app.answers(whole(answer.encode()))
+    assert "does not contain the words" in call({"url": app.url, "expect": {"text": words}}).result().error
+
+
+def test_a_page_in_gbk_is_read_like_any_other(call: Caller, app: Application) -> None:
+    app.answers(whole('<p title="完成">同步<b>成功</b></p>'.encode("gbk"), f"{HTML}; charset=GBK"))
+    seen = call({"url": app.url, "expect": {"text": "同步成功"}}).result()
+    hidden = call({"url": app.url, "expect": {"text": "完成"}}).result()
+    assert (seen.status, seen.warnings) == (Status.SUCCESS, ())
+    assert IN_MARKUP in hidden.warnings[0].message
+
+
+def test_a_key_is_enough_beside_a_test_of_the_json(call: Caller, app: Application) -> None:
+    app.answers(whole(b'{"success": true}'))
+    result = call({"url": app.url, "expect": {"text": "success", "json": {"success": True}}}).result()
+    assert (result.status, result.warnings) == (Status.SUCCESS, ())
+
+
+@pytest.mark.parametrize("secret", ["hunter2hunter2", 'hunter2"geheimä', "hunter2" * 200])
+def test_a_warning_has_no_secret(secret: str, call: Caller, app: Application) -> None:
+    app.answers(whole(json.dumps({secret: {"success": True}}).encode()))
+    (warning,) = call({"url": app.url, "expect": {"text": "success"}}, secret).result().warnings
+    assert "hunter2" not in warning.message
+
+
+@pytest.mark.parametrize(
+    "piece", ["<div>", "<a ", "<a b='", '<a b="c" ', "<a b='>", "<!--", "<![", "</", "<?", "<", "&#", "<script>", "["]
+)
+def test_hostile_markup_takes_no_quadratic_time(piece: str) -> None:
+    started = time.process_time()
+    assert find_words('<p class="success"></p>' + piece * 100_000, "success") is Place.MARKUP
+    assert time.process_time() - started < 5
+
+
+def test_json_that_is_nested_too_deeply_is_searched_literally() -> None:
+    assert find_words("[" * 100_000 + '"success"' + "]" * 100_000, "success") is Place.TEXT
