@@ -36,6 +36,8 @@ class NeededResult:
     """Whether its value is omitted because it is large. Thousands of tasks may need this task, but not its value."""
     masked: bool = False
     """Whether a secret in its value was replaced."""
+    is_http_call: bool = False
+    """Whether its output is the answer of a URL. That is data, while a command's output is often only a log."""
 
 
 class NeededUpload(NamedTuple):

@@ -11,9 +11,11 @@ from common.clock import SystemClock
 from common.contracts import Cancellation
 from common.domain.errors import Unavailable
 from common.domain.needed import GrantedNeeds, NeededResult, OutputPart
+from common.domain.output import truncation_marker
 from common.domain.responses import LogPage
 from common.domain.result import Result
 from common.domain.task import Task
+from common.domain.task_limits import LARGEST_OUTPUT
 from common.executors.input_wait import InputWait
 
 T = TypeVar("T")
@@ -22,6 +24,7 @@ RETRY_INTERVAL = 0.2
 """Seconds before a read from Redis is retried."""
 LATE_OUTPUT_TIMEOUT = 10.0
 """Seconds to wait for output that is still on its way to Redis, for all needed tasks together."""
+_MIB = 1_048_576
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
 
 
@@ -41,10 +44,26 @@ class _IncompleteInput(str):
     __slots__ = ()
 
 
-def incomplete_input(name: str, part: str, why: str, command: str) -> str:
-    """Return the warning about $TASK_NEEDS/name/part. It reaches the run only if the command names that path."""
+def incomplete_input(name: str, part: str, why: str, command: str, *, is_data: bool = False) -> str:
+    """Return the warning about $TASK_NEEDS/name/part.
+
+    It reaches the run only if the command names that path, or if the part is known to be data and not a log.
+    """
     warning = f"$TASK_NEEDS/{name}/{part} is incomplete: {why}"
-    return _IncompleteInput(warning) if f"/{name}/{part}" in command or f"*/{part}" in command else warning
+    is_named = f"/{name}/{part}" in command or f"*/{part}" in command
+    return _IncompleteInput(warning) if is_data or is_named else warning
+
+
+def _cut_answer(stored: int, lost: int) -> str:
+    """Say what is missing in the answer of a URL, and how to keep it. `stored` includes the line that marks the cut."""
+    size = stored - len(truncation_marker(lost)) + lost
+    cut = f"{lost:,} of the answer's {size:,} bytes were cut from its middle"
+    if size > LARGEST_OUTPUT:
+        return (
+            f"{cut}, and `outputLimit` can't exceed {LARGEST_OUTPUT // _MIB}MiB. "
+            "Download it with a command into $TASK_ARTIFACTS, or request it in parts"
+        )
+    return f"{cut}. Give that call `outputLimit: {math.ceil(size / _MIB)}MiB` or more"
 
 
 def granted_results(task: Task) -> list[NeededResult]:
@@ -128,21 +147,23 @@ class NeedsWriter:
         for name, value in values.items():
             (directory / name).write_bytes(b"" if value is None else f"{value}\n".encode())
         with (directory / "output").open("wb") as file:
-            missing = self._copy(result.read, file) if result.read else ""
+            missing = self._copy(result.read, file, is_http_call=result.is_http_call) if result.read else ""
         if result.masked:
             (directory / "masked").touch()
         if not missing:
             used = result.masked and f"{result.name}/returned" in self._command
             return _MaskedInput(f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret") if used else ""
         (directory / "truncated").write_text(f"{missing}\n")
-        return incomplete_input(result.name, "output", missing, self._command)
+        return incomplete_input(result.name, "output", missing, self._command, is_data=result.is_http_call)
 
-    def _copy(self, read: Callable[[int], OutputPart], file: BinaryIO) -> str:
+    def _copy(self, read: Callable[[int], OutputPart], file: BinaryIO, *, is_http_call: bool) -> str:
         """Copy an output to the file. Returns what is missing, or ''."""
         offset = 0
         while True:
             page = read(offset)
             offset += file.write(page.data)
+            if page.complete and page.lost and is_http_call:
+                return _cut_answer(offset, page.lost)
             if page.complete:
                 return f"{page.lost:,} bytes were cut from its middle; raise its outputLimit" if page.lost else ""
             if not page.data:

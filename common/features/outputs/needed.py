@@ -1,6 +1,7 @@
 """Reads the whole results of the tasks that a task needs, for its agent. Internal."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
@@ -68,9 +69,13 @@ class NeededResults:
                 for task_id in task_ids:
                     pipe.hmget(self._keys.task(task_id), *FIELDS)
                     pipe.hstrlen(self._keys.task(task_id), "returned")
+                    # The field itself can have a large body.
+                    pipe.hexists(self._keys.task(task_id), "http")
                 answers = pipe.execute()
-            values = self._values(dict(zip(task_ids, answers[1::2], strict=True)))
-            results += map(partial(self._result, workflow_id, wanted), task_ids, answers[::2], values)
+            values = self._values(dict(zip(task_ids, answers[1::3], strict=True)))
+            found = map(partial(self._result, workflow_id, wanted), task_ids, answers[::3], values)
+            for result, has_http in zip(found, answers[2::3], strict=True):
+                results.append(replace(result, is_http_call=True) if has_http else result)
         return results
 
     def _values(self, sizes: dict[str, int]) -> list[str | None]:

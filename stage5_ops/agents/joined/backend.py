@@ -117,7 +117,16 @@ def _granted_needs(needs: Sequence[protocol.WholeNeeded]) -> GrantedNeeds:
 
 
 def _result(need: protocol.Needed, read: Callable[[int], LogPage] | None) -> NeededResult:
-    return NeededResult(need.name, need.status, need.exit_code, need.returned_json, read, need.large_value, need.masked)
+    return NeededResult(
+        need.name,
+        need.status,
+        need.exit_code,
+        need.returned_json,
+        read,
+        need.large_value,
+        need.masked,
+        need.is_http_call,
+    )
 
 
 def _granted(grant: protocol.Grant) -> dict[str, Any]:

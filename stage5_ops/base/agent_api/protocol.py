@@ -392,6 +392,7 @@ class Needed(Model):
     has_output: bool
     large_value: bool = False
     masked: bool = False
+    is_http_call: bool = False
 
 
 class NeededOutputAnswer(Log):

@@ -71,6 +71,20 @@ def test_an_output_that_was_cut_at_its_limit_is_marked_for_the_task_and_its_read
     assert (result.status, result.error) == (Status.SUCCESS, f"warning: $TASK_NEEDS/a/output is incomplete: {missing}")
 
 
+def test_a_cut_answer_of_a_url_warns_although_the_command_does_not_name_it(
+    flow: WorkflowHarness, tmp_path: Path
+) -> None:
+    start(flow, "true", outputLimit=65_536)
+    flow.redis.hset("task:nightly.a", "http", '{"url": "https://example.com"}')
+    stored = TaskOutput(65_536)
+    stored.write(LINES.encode())
+    flow.ends("a", output=stored.finish()[1])
+    (warning,) = run(flow, tmp_path)[0].warnings
+    assert warning.kind == "incomplete-input"
+    assert f"of the answer's {len(LINES):,} bytes were cut" in warning.message
+    assert warning.message.endswith("Give that call `outputLimit: 2MiB` or more")
+
+
 def test_an_output_whose_end_never_arrives_is_marked(
     flow: WorkflowHarness, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -4,6 +4,7 @@ An agent reads only what one of its running attempts needs. Nothing is kept betw
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from itertools import islice
 
@@ -97,6 +98,8 @@ def _whole_needed(needs: Needs, task_id: str, stored: StoredNeed | None) -> prot
         return None
     # A task that was skipped after a retry still has the files of its earlier run.
     has_files = stored.has_files and fields.reason != Reason.SKIPPED and gives(needs.input, fields.trusted == "1")
+    if stored.is_http_call:
+        result = replace(result, is_http_call=True)
     return protocol.WholeNeeded(
         **vars(_needed(task_id, result)), output=output, artifacts_attempt=attempt if has_files else None
     )
@@ -112,4 +115,5 @@ def _needed(task_id: str, result: NeededResult) -> protocol.Needed:
         has_output=result.read is not None,
         large_value=result.large_value,
         masked=result.masked,
+        is_http_call=result.is_http_call,
     )

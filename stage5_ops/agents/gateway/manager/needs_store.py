@@ -44,6 +44,7 @@ class StoredNeed:
     """None if the value exceeds LARGEST_VALUE."""
     log: CopiedLog
     has_files: bool
+    is_http_call: bool
 
 
 class NeedsStore:
@@ -61,6 +62,6 @@ class NeedsStore:
         return [_decode(*reply) if reply else None for reply in replies]
 
 
-def _decode(values: list[str | None], returned: str | None, output: str, has_files: int) -> StoredNeed:
+def _decode(values: list[str | None], returned: str | None, output: str, has_files: int, has_http: int) -> StoredNeed:
     log = CopiedLog(values[: len(STATE)], as_bytes(output))
-    return StoredNeed(NeededFields(*values[len(STATE) :]), returned, log, bool(has_files))
+    return StoredNeed(NeededFields(*values[len(STATE) :]), returned, log, bool(has_files), bool(has_http))

@@ -1,5 +1,6 @@
 -- read_needs: reads the whole results of needed tasks, as far as they fit into `room` bytes. Writes nothing.
--- Returns per task {the values of `fields`, its value, its last attempt's log, 1 if that attempt has left files};
+-- Returns per task {the values of `fields`, its value, its last attempt's log, 1 if that attempt has left files,
+--         1 if it calls a URL};
 --         {} if it does not fit, if its log is in the archive, or if a key is damaged.
 --         A value over `largest_value` bytes is nil
 local Inputs = require 'stage5.inputs'
@@ -27,7 +28,8 @@ local function read(task)
   room = room - size
   local value = not is_large and (hmget(task, 'returned') or '')
   local has_files = redis.call('HEXISTS', task, 'artifacts:' .. attempt)
-  return { redis.call('HMGET', task, unpack(fields)), value, redis.call('GET', log) or '', has_files }
+  local has_http = redis.call('HEXISTS', task, 'http')
+  return { redis.call('HMGET', task, unpack(fields)), value, redis.call('GET', log) or '', has_files, has_http }
 end
 
 local answers = {}
