@@ -2,10 +2,10 @@
 
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
-from dts_client.composed import Composed
 from dts_client.errors import InvalidTask
 from dts_client.mistakes import warn
 from dts_client.times import Duration, Time
@@ -14,6 +14,18 @@ Selection = Sequence[str | os.PathLike[str]] | Mapping[str, Any]
 """Files, folders and patterns, or {"root": folder, "include": such a list}."""
 Receivers = str | Mapping[str, Any] | Sequence[str | Mapping[str, Any]]
 """A URL, an object like {"url": ..., "on": [...]}, or a list of these."""
+
+
+class Composed(ABC):
+    """The base of `Step`, which can be given in place of a task or a workflow."""
+
+    @abstractmethod
+    def _as_task(self) -> dict[str, Any]:
+        """Return the fields of its task. Raises InvalidTask if it needs a workflow."""
+
+    @abstractmethod
+    def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
+        """Return the tasks of its workflow by their names."""
 
 
 class _SharedOptions(TypedDict, total=False):
