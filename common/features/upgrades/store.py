@@ -8,6 +8,7 @@ from contextvars import ContextVar
 from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
 from common.features.upgrades.versions import (
+    CLEAN_UP_UNDOES,
     DEFAULT,
     FEATURES,
     JOINED_AGENTS,
@@ -32,6 +33,7 @@ _NAMES = {
     LISTS: "a list of steps as an argument",
     RERUNS: "running again from a step",
     TASKS_IN_LINE: "`oneAtATime` beside `task`",
+    CLEAN_UP_UNDOES: "`undoes` beside `when: always`",
 }
 _REGISTRY_DOWN = (
     "this is the first use of a feature, and the registry can't show now whether all servers have it; try again"

@@ -1,6 +1,7 @@
 -- Retries after a rollback. A rollback says what it is for by `undoes`, or by `onEach: {reached: STEP}`; each of its tasks
 -- then has the id of STEP's task for the same machine in `reached`. Once it has begun, that work counts as undone, and a
--- retry redoes it. After any other rollback, a retry warns of the work that it keeps. set_ups.lua has the rule for clean-ups.
+-- retry redoes it. After any other rollback, a retry warns of the work that it keeps.
+-- set_ups.lua has the rule for clean-ups.
 local Beginnings = require 'stage5.beginnings'
 local Handlers = require 'stage5.handlers'
 local Status = require 'lib.status'

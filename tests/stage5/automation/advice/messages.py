@@ -183,7 +183,7 @@ STEPS = [
             step(f"when: always, undoes: a, «→{line}»") + "    c: {content: date, needs: a}",
             has(f"{STEP}.needs", needs),
         )
-        for line, needs in (("§1", ["c"]), ("§2", ["a"]))
+        for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
     ),
     Case(
         "reference.undoes-reached",

@@ -4,8 +4,9 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.features.upgrades.versions import CLEAN_UP_UNDOES, features_used
+from common.features.upgrades.versions import CLEAN_UP_UNDOES, FEATURES, STAGE_5_FEATURES
 from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.console.rollbacks import StoreRollbacks
@@ -210,7 +211,8 @@ def test_a_clean_up_that_waits_for_the_work_gets_no_warning(more: Steps) -> None
     assert mistakes(CLUSTER | more) == []
 
 
-@pytest.mark.parametrize(("when", "is_used"), [("always", True), ("failure", False)])
-def test_only_a_clean_up_needs_the_newer_servers(when: str, is_used: bool) -> None:
-    steps = Workflow.of(workflow(CLUSTER | {"down": DOWN | {"when": when}})).tasks
-    assert (CLEAN_UP_UNDOES in features_used([], steps.values())) is is_used
+def test_only_a_clean_up_is_refused_while_an_older_scheduler_runs(flows: Flows) -> None:
+    flows.store.announce("scheduler old", [*STAGE_5_FEATURES - {CLEAN_UP_UNDOES}, *FEATURES], [], 600)
+    with pytest.raises(Rejected, match="`undoes` beside `when: always` needs .* scheduler old"):
+        flows.submit(CLUSTER)
+    flows.submit(CLUSTER | {"down": DOWN | {"when": "failure"}})
