@@ -213,6 +213,6 @@ def test_a_clean_up_that_waits_for_the_work_gets_no_warning(more: Steps) -> None
 
 def test_only_a_clean_up_is_refused_while_an_older_scheduler_runs(flows: Flows) -> None:
     flows.store.announce("scheduler old", [*STAGE_5_FEATURES - {CLEAN_UP_UNDOES}, *FEATURES], [], 600)
-    with pytest.raises(Rejected, match="`undoes` beside `when: always` needs .* scheduler old"):
+    with pytest.raises(Rejected, match=r"`undoes` beside `when: always` needs .* scheduler old"):
         flows.submit(CLUSTER)
     flows.submit(CLUSTER | {"down": DOWN | {"when": "failure"}})
