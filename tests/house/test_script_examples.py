@@ -39,7 +39,7 @@ def test_the_scripts_of_the_manual_reach_the_agent(site: Site, tmp_path: Path) -
         for command, files in found:
             assert files, f"{command} has no files"
             # A workflow names the scripts of all its steps.
-            for name in {other.removeprefix("./") for other, _ in found}.intersection(files):
+            for name in {other.split()[0].removeprefix("./") for other, _ in found}.intersection(files):
                 (tmp_path / name).touch()
             script = tmp_path / command.split()[0]
             script.write_text(f"#!/bin/sh\necho {script.name}\n")

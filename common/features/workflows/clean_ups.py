@@ -3,8 +3,8 @@
 stage5/set_ups.lua decides whether a retry repeats the set-up.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
-from graphlib import TopologicalSorter
 
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
@@ -47,20 +47,21 @@ def work_between(steps: Steps, set_up: str, clean_up: str) -> set[str]:
 
 
 def _with_later(steps: Steps, names: Collection[str]) -> set[str]:
-    found = set(names)
-    for name in _sorted(steps):
-        if not found.isdisjoint(steps[name].needs):
-            found.add(name)
-    return found
+    needed_by = defaultdict(list)
+    for name, step in steps.items():
+        for need in step.needs:
+            needed_by[need].append(name)
+    return _reachable(names, needed_by)
 
 
 def _with_earlier(steps: Steps, last: str) -> set[str]:
-    found = {last}
-    for name in reversed(_sorted(steps)):
-        if name in found:
-            found.update(steps[name].needs)
+    return _reachable([last], {name: step.needs for name, step in steps.items()})
+
+
+def _reachable(names: Collection[str], neighbours: Mapping[str, Collection[str]]) -> set[str]:
+    found = set[str]()
+    level = set(names)
+    while level:
+        found |= level
+        level = {other for name in level for other in neighbours.get(name, ())} - found
     return found
-
-
-def _sorted(steps: Steps) -> list[str]:
-    return list(TopologicalSorter({name: step.needs for name, step in steps.items()}).static_order())
