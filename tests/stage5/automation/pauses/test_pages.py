@@ -28,7 +28,7 @@ def large_resume(nights: Nights, monkeypatch: pytest.MonkeyPatch) -> str:
     return f"/pauses/{pause['pauseId']}/resume"
 
 
-def test_a_large_resume_offers_only_its_jobs(nights: Nights, browser: Browser, large_resume: str) -> None:
+def test_a_large_resume_offers_only_its_jobs(browser: Browser, large_resume: str) -> None:
     plan = browser.post(large_resume, all="1").text
     assert "This pause has ended for pay." in plan
     assert re.findall(r'value="(\w+)/[^"]+" checked', plan) == ["pay"]
