@@ -17,6 +17,7 @@ _GOOD_CODES = ("", "ok", "success")
 _FLAGS = ("success", "ok")
 _MESSAGES = ("msg", "message", "errmsg", "detail")
 _SET_JSON = "Say in `expect.json` what a good answer contains"
+_ADD_VALUE = "Write the key with its quotes and its value, exactly as a good answer has them"
 _DEEPEST_FLAG = 5
 _LONGEST_SHOWN = 200
 _NOT_JSON = object()
@@ -102,15 +103,17 @@ def _check_text(expected: str, document: Any, body: Body) -> str:
     if place is Place.MARKUP:
         return _markup_warning(wanted, body)
     if place is Place.TEXT:
-        is_denied = isinstance(document, dict) and wanted in _FLAGS and _means_failure(wanted, document.get(wanted))
-        return _key_warning(wanted, document) if is_denied else ""
+        key = wanted.strip('":')
+        is_denied = isinstance(document, dict) and key in _FLAGS and _means_failure(key, document.get(key))
+        return _key_warning(key, document) if is_denied else ""
     if body.is_too_large or (body.problem and not wanted.isascii()):
         raise Unchecked(f"`expect.text` can't be checked: the answer {body.problem}")
     raise CallFailed(f"the answer does not contain the words {_shown(wanted)}; it is {_shown(body.text.strip())}")
 
 
 def _key_warning(words: str, document: Any) -> str:
-    advice = _SET_JSON
+    # `expect.json` fails if only a part of the answer is JSON.
+    advice = _ADD_VALUE if document is _NOT_JSON else _SET_JSON
     if good := _good_flag(words, document, _DEEPEST_FLAG):
         line = json.dumps(good, ensure_ascii=False)
         if len(line) <= _LONGEST_SHOWN:

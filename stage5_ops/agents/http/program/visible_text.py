@@ -5,13 +5,18 @@ from html.parser import HTMLParser
 
 _HIDDEN = ("script", "style", "template")
 _INLINE = ("a", "abbr", "b", "code", "em", "font", "i", "mark", "small", "span", "strong", "sub", "sup", "u", "wbr")
+_KEEPS_LINES = ("pre", "textarea")
 _CDATA = "CDATA["
+_LINE_BREAK = re.compile(r"[\r\n]")
 _ENDLESS_TAG = re.compile(r"""(?>=\s*+"[^"]*+"|=\s*+'[^']*+'|[^>]){10000}""")
 """A quoted value counts as one character, because it can be a whole image."""
 
 
 def visible_texts(markup: str) -> list[str]:
-    """Return two readings, because a tag like <span> can be inside a word or between two words."""
+    """Return two readings, because a tag like <span> can be inside a word or between two words.
+
+    Each block, table cell and <br> begins a new line.
+    """
     parser = _Parser()
     # `close` takes quadratic time for tags that never end. A last tag flushes the text as well.
     parser.feed(markup + "<br>")
@@ -25,20 +30,25 @@ class _Parser(HTMLParser):
         super().__init__()
         self.pieces: list[str] = []
         self._hidden_by = ""
+        self._keeps_lines = False
 
     def handle_starttag(self, tag: str, attrs: object) -> None:
         if tag in _HIDDEN and not self._hidden_by:
             self._hidden_by = tag
+        if tag in _KEEPS_LINES:
+            self._keeps_lines = True
         self._separate(tag)
 
     def handle_endtag(self, tag: str) -> None:
         if tag == self._hidden_by:
             self._hidden_by = ""
+        if tag in _KEEPS_LINES:
+            self._keeps_lines = False
         self._separate(tag)
 
     def handle_data(self, data: str) -> None:
         if not self._hidden_by:
-            self.pieces.append(data)
+            self.pieces.append(data if self._keeps_lines else _LINE_BREAK.sub(" ", data))
 
     def unknown_decl(self, data: str) -> None:
         if data.startswith(_CDATA):
@@ -56,4 +66,4 @@ class _Parser(HTMLParser):
 
     def _separate(self, tag: str) -> None:
         if tag not in _INLINE:
-            self.pieces.append(" ")
+            self.pieces.append("\n")

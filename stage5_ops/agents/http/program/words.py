@@ -5,14 +5,19 @@ The content decides whether an answer is JSON or markup, because applications of
 
 import json
 import re
+from contextlib import suppress
 from enum import Enum, auto
 from typing import Any
 
 _MARKUP_IN_WORDS = re.compile(r"""<[/!?\w]|[\w/"']>|"\s*:|=["']|&#?\w+;""")
 _MARKUP_IN_ANSWER = re.compile(
-    r"</[\w:.-]++\s*+>|<[\w:.-]++(?:\s*+/>|\s++[\w:.-]++=)|<(?:!--|!doctype|\?xml|(?:html|body|br|p|script)>)",
-    re.IGNORECASE,
+    r"</[\w:.-]++\s*+>|<[\w:.-]++(?:\s*+/>|\s++[\w:.-]++=)|<(?:!doctype|\?xml|(?:html|body|br|p)>)"
+    r"|\A(?>.*?<!--).*?-->",
+    re.IGNORECASE | re.DOTALL,
 )
+"""A script or a comment counts only if it ends, because it would hide the rest of a plain text that mentions one."""
+_DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=str, strict=False)
+"""Numbers keep their spelling."""
 _HUGE_REFERENCE = re.compile(r"&#[0-9]{100,}")
 
 
@@ -29,20 +34,20 @@ class Place(Enum):
 def find_words(answer: str, words: str) -> Place:
     """Return the best place. Words that are literally in the answer are never NOWHERE."""
     is_literal = has_words(answer.replace("\r\n", "\n"), words)
-    literal_place = Place.TEXT if is_literal else Place.NOWHERE
     if _MARKUP_IN_WORDS.search(words):
-        return literal_place
-    if strings := _json_strings(answer):
-        keys, values = strings
-        if _reads_as(values, words):
-            return Place.TEXT
-        # Other literal words include JSON's own punctuation, like `"ok"` or `[]`.
-        return Place.KEY if is_literal and has_words(keys, words) else literal_place
-    is_markup = bool(_MARKUP_IN_ANSWER.search(answer))
-    if any(_reads_as(text, words) for text in _decoded_texts(answer, is_markup=is_markup)):
+        return Place.TEXT if is_literal else Place.NOWHERE
+    text, documents = _split_off_json(answer)
+    keys, values = _json_strings(documents)
+    is_markup = bool(_MARKUP_IN_ANSWER.search(text))
+    if any(_reads_as(reading, words) for reading in (values, *_decoded_texts(text, is_markup=is_markup))):
         return Place.TEXT
-    has_syntax = any(character in words for character in '<>"')
-    return Place.MARKUP if is_literal and is_markup and not has_syntax else literal_place
+    if not is_literal:
+        return Place.NOWHERE
+    if has_words(text.replace("\r\n", "\n"), words):
+        has_syntax = any(character in words for character in '<>"')
+        return Place.MARKUP if is_markup and not has_syntax else Place.TEXT
+    # Other literal words include JSON's own punctuation, like `"ok"` or `[]`.
+    return Place.KEY if has_words(keys, words) else Place.TEXT
 
 
 def has_words(text: str, words: str) -> bool:
@@ -53,17 +58,32 @@ def has_words(text: str, words: str) -> bool:
 
 
 def _reads_as(text: str, words: str) -> bool:
-    """Like `has_words`, but any white space counts as one blank."""
+    """Like `has_words`, but any white space counts as one blank. Words of one line must be in one line."""
+    if "\n" not in words:
+        text = text.replace("\n", "\0").replace("\r", "\0")
     return has_words(" ".join(text.split()), " ".join(words.split()))
 
 
-def _json_strings(answer: str) -> tuple[str, str] | None:
-    """Return all keys and all values of a JSON answer, or None. NUL separates them, so that no match spans two."""
-    try:
-        # Numbers keep their spelling.
-        pending: list[Any] = [json.loads(answer, parse_int=str, parse_float=str, parse_constant=str, strict=False)]
-    except (ValueError, RecursionError):
-        return None
+def _split_off_json(answer: str) -> tuple[str, list[Any]]:
+    """Return the text before the answer's JSON, and the JSON documents.
+
+    They are the whole answer, or its last lines, as in NDJSON or after a notice of PHP.
+    JSON in the middle of a page belongs to a script.
+    """
+    with suppress(ValueError, RecursionError):
+        return "", [_DECODER.decode(answer)]
+    lines = answer.rstrip().split("\n")
+    documents: list[Any] = []
+    with suppress(ValueError, RecursionError):
+        while lines and lines[-1].startswith("{"):
+            documents.append(_DECODER.decode(lines[-1]))
+            lines.pop()
+    return "\n".join(lines), documents
+
+
+def _json_strings(documents: list[Any]) -> tuple[str, str]:
+    """Return all keys and all values. NUL separates them, so that no match spans two."""
+    pending = list(documents)
     keys: list[str] = []
     values: list[str] = []
     while pending:

@@ -16,6 +16,7 @@ HTML = "Content-Type: text/html"
 PLAIN = "Content-Type: text/plain"
 XML = "Content-Type: text/xml"
 LOGIN = '<form><button class="btn btn-success">Log in</button></form>'
+NOTICE = "<br />\n<b>Notice</b>: Undefined index<br />\n"
 IN_MARKUP = "only in the answer's markup"
 FLAG = 'replace `text` with `json: {"success": true}`'
 FOUND = {
@@ -30,7 +31,13 @@ FOUND = {
     "entity in a page": ("Import terminé", "<p>Import&nbsp;termin&#233;</p>", HTML),
     "quotes": ('Import "a" done', "<p>Import &quot;a&quot; done</p>", HTML),
     "split by tags": ("Import finished", "<p><b>Import</b> fin<i>ished</i></p>", HTML),
-    "split by lines": ("Import is finished", "Import<br>is\r\n   finished", HTML),
+    "split by lines": ("Import is finished", "<p>Import\nis\r\n   finished</p>", HTML),
+    "words of two lines": ("Import\nfinished", "<pre>Import\r\nfinished</pre>", HTML),
+    "after a notice of PHP": ("同步成功", NOTICE + json.dumps({"msg": "同步成功"}), HTML),
+    "ndjson": ("同步成功", json.dumps({"msg": "同步成功"}) + '\r\n{"rows": 1}\r\n', JSON),
+    "text before json": ("success", 'success\n{"success": 17}', PLAIN),
+    "plain text about a script": ("Import finished", "skipped <script> in row 3\nImport finished\n", PLAIN),
+    "plain text about a comment": ("Import finished", "a --> b: skipped <!-- in row 3\nImport finished", PLAIN),
     "between tags": ("success", "<span>Status</span><span>success</span>", HTML),
     "title": ("success", "<title>success</title>", HTML),
     "after a script": ("success", "<script>if (a<b) {}</script>success &", HTML),
@@ -59,11 +66,21 @@ DOUBTFUL = {
     "false and a message": ('{"success": false, "msg": "no success"}', JSON, "looks like a failure"),
     "true": ('{"success": true}', JSON, FLAG),
     "nested": ('{"data": {"success": true}}', JSON, '`json: {"data": {"success": true}}`'),
+    "after a notice of PHP": (NOTICE + '{"success":false}', HTML, "Write the key with its quotes and its value"),
+    "ndjson": ('{"rows":1}\n{"success":false}\n', JSON, "Write the key with its quotes and its value"),
+    "only a script": ("<script>success()</script>", HTML, IN_MARKUP),
     "count": ('{"success": 17}', JSON, "Say in `expect.json` what a good answer contains"),
 }
 MISSING = {
     "two values": ("Import done", '["Import", "done"]'),
     "two cells": ("success", "<td>suc</td><td>cess</td>"),
+    "two rows": ("Import finished", "<tr><td>Last Import</td></tr><tr><td>finished jobs: 0</td></tr>"),
+    "two blocks": ("Import finished", "<h1>Import</h1>\n<p>finished jobs: 0</p>"),
+    "two lines of a page": ("Import finished", "Last Import<br>finished jobs: 0"),
+    "two lines of a log in a page": ("Import finished", "<pre>Last Import\nfinished jobs: 0</pre>"),
+    "two lines of a text": ("Import finished", "R&D Import\nfinished jobs: 0"),
+    "two lines of a value": ("Import finished", json.dumps({"log": "Last Import\nfinished jobs: 0"})),
+    "json in a script": ("成功", f"<script>\n{json.dumps({'label': '成功'})}\n</script>"),
     "part of a word": ("success", "<p>un&#115;uccessful</p>"),
     "escaped key": ("成功", json.dumps({"成功": False})),
     "escaped markup": ("<state>OK</state>", "<p>&lt;state&gt;OK&lt;/state&gt;</p>"),
@@ -102,6 +119,14 @@ def test_a_page_in_gbk_is_read_like_any_other(call: Caller, app: Application) ->
     hidden = call({"url": app.url, "expect": {"text": "完成"}}).result()
     assert (seen.status, seen.warnings) == (Status.SUCCESS, ())
     assert IN_MARKUP in hidden.warnings[0].message
+
+
+@pytest.mark.parametrize("words", ['"success"', '"success":'])
+def test_a_key_in_quotes_does_not_hide_that_it_is_false(words: str, call: Caller, app: Application) -> None:
+    app.answers(whole(b'{"success":false}'))
+    result = call({"url": app.url, "expect": {"text": words}}).result()
+    assert result.status == Status.SUCCESS
+    assert FLAG in result.warnings[0].message
 
 
 def test_a_key_is_enough_beside_a_test_of_the_json(call: Caller, app: Application) -> None:
