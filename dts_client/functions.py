@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from functools import update_wrapper
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
+from dts_client.mistakes import discards_result, warn
 from dts_client.names import Wrapper, call_of, options_of, unwrapped
 from dts_client.options import Options, check_options, check_shared, keep_running_code, merged
 
@@ -204,7 +206,12 @@ class Function(Wrapper, Generic[P, R]):
 
     def options(self, *, client: Client | None = None, **fields: Unpack[Options]) -> Self:
         """Return the same function with other fields for its tasks, like `charge.options(delay=60).submit(17)`."""
-        return type(self)(self, fields, client)
+        changed = type(self)(self, fields, client)
+        if discards_result(sys._getframe(1)):  # noqa: SLF001
+            name = getattr(self, "__name__", "function")
+            advice = f"Write {name}.options(...).submit(...) or {name}.options(...).step(...)"
+            warn(f"this .options() does not change {name}, because it returns a copy that nothing keeps. {advice}")
+        return changed
 
 
 class _Decorator(Protocol):

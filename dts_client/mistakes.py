@@ -2,6 +2,8 @@
 
 import sys
 import warnings
+from opcode import opmap
+from types import FrameType
 from typing import Any
 
 from dts_client.errors import MistakeWarning
@@ -33,6 +35,13 @@ def warn_at(file: str, line: int, module: str, text: str) -> None:
     if (file, line, text) not in _warned:
         warnings.warn_explicit(text, MistakeWarning, file, line, module)
         _warned.add((file, line, text))
+
+
+def discards_result(caller: FrameType) -> bool:
+    """Return whether the running call is a statement of its own. That is, whether its next instruction is POP_TOP."""
+    code = caller.f_code.co_code
+    following = (code[at] for at in range(caller.f_lasti + 2, len(code), 2) if code[at] != opmap["CACHE"])
+    return next(following, None) == opmap["POP_TOP"]
 
 
 def warn_of_mistakes(answer: dict[str, Any], prefix: str = "") -> dict[str, Any]:

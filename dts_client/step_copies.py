@@ -7,11 +7,10 @@ import linecache
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cache
-from opcode import opmap
 from types import FrameType
 from typing import NamedTuple
 
-from dts_client.mistakes import warn_at
+from dts_client.mistakes import discards_result, warn_at
 
 
 class Place(NamedTuple):
@@ -21,6 +20,14 @@ class Place(NamedTuple):
     file: str
     line: int
     module: str
+
+
+class Source(NamedTuple):
+    """What the code at a place says."""
+
+    methods: str
+    """The calls of its chain, like `.after() and .options()`."""
+    advice: str
 
 
 @dataclass(eq=False)
@@ -40,14 +47,15 @@ class Lineage:
     copies: dict[Place, Copy] = field(default_factory=dict)
     discarded: set[Place] = field(default_factory=set)
     """The calls whose result was thrown away at once. A step shares this set with all its copies."""
+    is_discarded: bool = False
 
     def of_copy(self, method: str, caller: FrameType) -> Lineage:
         """Record a copy of the step, and return the lineage of that copy."""
         place = Place(method, caller.f_code.co_filename, caller.f_lineno, caller.f_globals.get("__name__", ""))
-        if _discards_result(caller):
+        if is_discarded := discards_result(caller):
             self.discarded.add(place)
         copy = self.copies.setdefault(place, Copy(place))
-        return Lineage((*self.made_by, copy), discarded=self.discarded)
+        return Lineage((*self.made_by, copy), discarded=self.discarded, is_discarded=is_discarded)
 
 
 def check_task(lineage: Lineage, function: str) -> None:
@@ -70,49 +78,82 @@ def check_workflow(functions: Mapping[Lineage, str]) -> None:
         check_task(lineage, function)
 
 
-def _discards_result(caller: FrameType) -> bool:
-    """Return whether the running call is a statement of its own. That is, whether its next instruction is POP_TOP."""
-    code = caller.f_code.co_code
-    following = (code[at] for at in range(caller.f_lasti + 2, len(code), 2) if code[at] != opmap["CACHE"])
-    return next(following, None) == opmap["POP_TOP"]
-
-
 def _warn_of_second_run(place: Place, function: str) -> None:
     fault = f"runs twice, because .{place.method}() returns a copy, and the workflow has both the copy and the original"
     _warn(place, function, fault)
 
 
 def _warn_of_lost_change(place: Place, function: str) -> None:
-    fault = f"runs without this .{place.method}(), because it returns a copy, and that copy was not submitted"
+    fault = f"runs without this {_source_of(place).methods}, because it returns a copy, and that copy was not submitted"
     _warn(place, function, fault)
 
 
 def _warn(place: Place, function: str, fault: str) -> None:
     name = function.rpartition(":")[2]
-    variable, call = _source_of(place) or ("step", f"step.{place.method}(...)")
-    advice = f"Write `{variable} = {call}` before anything uses `{variable}`, and use only `{variable}`"
+    advice = _source_of(place).advice
     on_purpose = f"If you want two steps, make each with its own {name}.step(...) or {name}.map(...)"
     warn_at(place.file, place.line, place.module, f"{function} {fault}. {advice}. {on_purpose}")
 
 
 @cache
-def _source_of(place: Place) -> tuple[str, str] | None:
-    """Return the variable and the chain of calls on it, like `bill` and `bill.after(backup)`. None if unclear."""
+def _source_of(place: Place) -> Source:
+    general = Source(f".{place.method}()", _assign("step", f"step.{place.method}(...)"))
     try:
         tree = ast.parse("".join(linecache.getlines(place.file)))
     except (SyntaxError, ValueError, RecursionError):
-        return None
-    chains: dict[ast.expr, ast.AST] = {}
+        return general
+    chains: dict[ast.expr, tuple[ast.AST, list[str]]] = {}
     # The walk finds the whole chain before its parts.
     for node in ast.walk(tree):
         start = node
+        methods: list[str] = []
         is_here = False
         while isinstance(start, ast.Call) and isinstance(method := start.func, ast.Attribute):
             if method.attr not in ("after", "options"):
                 break
             is_here |= method.attr == place.method and method.end_lineno == place.line
+            methods.insert(0, f".{method.attr}()")
             start = method.value
         if is_here and isinstance(start, ast.Name | ast.Attribute | ast.Subscript):
-            chains.setdefault(start, node)
-    found = [(ast.unparse(variable), ast.unparse(chain)) for variable, chain in chains.items()]
-    return found[0] if len(found) == 1 else None
+            chains.setdefault(start, (node, methods))
+    if len(chains) != 1:
+        return general
+    variable, (chain, methods) = chains.popitem()
+    return Source(" and ".join(dict.fromkeys(methods)), _advice(ast.unparse(variable), chain, tree))
+
+
+def _advice(variable: str, chain: ast.AST, tree: ast.AST) -> str:
+    """Say how to keep the copy. An assignment is not enough if the variable is only a second name of the step."""
+    call = ast.unparse(chain)
+    line = f"{variable} = {call}"
+    parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
+    node = chain
+    while node in parents:
+        node = parents[node]
+        if isinstance(node, ast.For) and _is_only_for(node, variable, (call, line)):
+            steps = ast.unparse(node.iter)
+            return f"Replace the loop with `{steps} = [{call} for {variable} in {steps}]`"
+        if variable in _names_given_by(node):
+            return f"Put the result of `{call}` in place of the original, in the list or the caller that it comes from"
+    if ast.unparse(parents[chain]) == line:
+        return f"Move `{line}` above the lines that pass `{variable}` on, so that no step or list keeps the original"
+    return _assign(variable, call)
+
+
+def _assign(variable: str, call: str) -> str:
+    return f"Write `{variable} = {call}` before anything uses `{variable}`, and use only `{variable}`"
+
+
+def _is_only_for(loop: ast.For, variable: str, statements: tuple[str, ...]) -> bool:
+    """Return whether a loop over a named list does nothing but one of these statements."""
+    is_over_list = ast.unparse(loop.target) == variable and isinstance(loop.iter, ast.Name | ast.Attribute)
+    return is_over_list and len(loop.body) == 1 and ast.unparse(loop.body[0]) in statements
+
+
+def _names_given_by(node: ast.AST) -> set[str]:
+    """Return the variables of a loop, or the parameters of a function."""
+    if isinstance(node, ast.For):
+        return {name.id for name in ast.walk(node.target) if isinstance(name, ast.Name)}
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+        return {name.arg for name in ast.walk(node.args) if isinstance(name, ast.arg)}
+    return set()

@@ -9,23 +9,22 @@ import re
 import sys
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
-from enum import Enum
 from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
 from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments, warn_of_dict
-from dts_client.encoding import encode
 from dts_client.errors import InvalidTask
 from dts_client.fields import Composed, task_document
-from dts_client.hints import Hint, is_named_tuple, is_pydantic
+from dts_client.hints import Hint
 from dts_client.list_params import MAX_PARAMS, argument_of
-from dts_client.marks import MARK, has_marks
+from dts_client.marks import has_marks
 from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
 from dts_client.step_copies import Lineage, check_task, check_workflow
 from dts_client.step_marks import item_names
+from dts_client.step_values import as_constant, other_class
 
 if TYPE_CHECKING:
     from dts_client.client import Client
@@ -96,8 +95,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._after: tuple[Step[object], ...] = ()
         self._undoes: tuple[Step[object], ...] = ()
         self._lineage = Lineage()
-        self._handled_by = frozenset[str]()
-        """The functions of the steps that were written to follow this one even if it fails."""
+        self._followers = frozenset[str]()
+        """The functions of the steps that were written to follow this one: for its failure, or in a discarded copy."""
         self._last: Step[object] | None = None
         """The last step of the workflow in which this one was sent."""
         self._check_needs()
@@ -179,7 +178,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         check_workflow({step._lineage: step._function for step in names})
         for step in names:
             step._last = self
-        for name in {name for step in names for name in step._handled_by} - {step._function for step in names}:
+        for name in {name for step in names for name in step._followers} - {step._function for step in names}:
             warn(f"the step {name} will not run, because {self._function} does not need it. Submit that step instead")
         return tasks
 
@@ -189,7 +188,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 return {"from": value.name}
             if isinstance(value, _WithDefault):
                 return {"task": names[value.step], "default": written(value.default)}
-            return {"task": names[value]} if isinstance(value, Step) else _as_constant(value)
+            return {"task": names[value]} if isinstance(value, Step) else as_constant(value)
 
         for field, advice in _ONLY_FOR_TASKS.items():
             if field in self._task:
@@ -234,8 +233,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         step = copy(self)
         vars(step).update(changes)
         step._check_unused()
-        step._check_needs()
         step._lineage = self._lineage.of_copy(method, sys._getframe(2))
+        step._check_needs()
         return step
 
     def _check_parameters(self, steps: Iterable[Step[object]], job_params: Collection[str]) -> None:
@@ -250,8 +249,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
-            if self._task.get("when") in ("failure", "always"):
-                step._handled_by |= {self._function}
+            if self._lineage.is_discarded or self._task.get("when") in ("failure", "always"):
+                step._followers |= {self._function}
 
     def _check_unused(self, last: Step[object] | None = None) -> None:
         if self._last is not None and self._last is not last:
@@ -267,7 +266,8 @@ def _undone_steps(undoes: object, function: str) -> tuple[Step[object], ...]:
     steps = undoes if isinstance(undoes, Sequence) and not isinstance(undoes, str) else [undoes]
     if odd := [step for step in steps if not isinstance(step, Step)]:
         advice = "Keep the step in a variable, like deploy = install.step(), and write undoes=[deploy]"
-        raise InvalidTask(f"{function}: undoes takes steps, not {odd[0]!r:.60}. {advice}")
+        shown = f"the function {odd[0].__name__}" if hasattr(odd[0], "__name__") else f"{odd[0]!r:.60}"
+        raise InvalidTask(f"{function}: undoes takes steps, not {shown}. {advice}")
     return tuple(dict.fromkeys(steps))
 
 
@@ -297,31 +297,12 @@ def _checked(value: object, hint: Hint | None, where: str) -> object:
     if isinstance(value, Placeholder):
         for step in _steps_in(value)[:1]:
             returns = Hint.of_result(step._called)
-            if hint and (other := _other_class(returns if step._items is None else returns.in_list(), hint)):
+            if hint and (other := other_class(returns if step._items is None else returns.in_list(), hint)):
                 text = f"{where}: {step._function} returns {other}. Convert it in a step, or correct the annotation"
                 warn(text)
         return value
     encode_argument(value, hint, where)
     return deepcopy(value)
-
-
-def _other_class(returns: Hint, takes: Hint, depth: int = 3) -> str:
-    """Name both classes if a result would be rebuilt as another class of the application; otherwise return ''."""
-    sent, wanted = ([kind for kind in hint.classes() if _is_rebuilt(kind)] for hint in (returns, takes))
-    if wanted and (others := [kind for kind in sent if not any(issubclass(kind, to) for to in wanted)]):
-        return f"{others[0].__name__}, but the annotation is {' | '.join(kind.__name__ for kind in wanted)}"
-    return _other_class(returns.item(0), takes.item(0), depth - 1) if depth and list in returns.classes() else ""
-
-
-def _is_rebuilt(kind: type) -> bool:
-    return hasattr(kind, "__dataclass_fields__") or is_pydantic(kind) or is_named_tuple(kind) or issubclass(kind, Enum)
-
-
-def _as_constant(value: object) -> object:
-    """Return a value as JSON that the server does not read as a reference."""
-    if isinstance(sent := encode(value), dict) and sent.keys() & {"task", "from"}:
-        return {MARK: "dict", "value": list(map(list, sent.items()))}
-    return sent
 
 
 def _handlers(steps: Iterable[Step[object]]) -> set[Step[object]]:

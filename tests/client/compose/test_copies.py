@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from dts_client import Client, mistakes, submittable
-from dts_client.errors import MistakeWarning
+from dts_client.errors import InvalidTask, MistakeWarning
 from dts_client.fields import workflow_document
 from dts_client.testing import LocalTasks
 from tests.client.compose.shop import numbers, pair, scale
@@ -58,7 +58,7 @@ def test_a_step_that_is_changed_after_its_use_runs_twice_with_a_warning(send: Ca
     end = pair.step(3, 4).after(bill, mail)
     text, line = warning_of(lambda: send(end))
     assert "shop:scale runs twice" in text
-    assert f"Write `{line}` before anything uses `bill`" in text
+    assert f"Move `{line}` above the lines that pass `bill` on" in text
     assert line == "bill = bill.after(numbers.step(1))"
     assert list(tasks_of(end)) == ["numbers", "scale", "scale-2", "pair", "pair-2"]
 
@@ -86,7 +86,69 @@ def test_a_discarded_chain_gets_one_warning_also_if_a_later_copy_is_submitted() 
     drop = scale.step(1)
     drop.options(retries=1).after(numbers.step(1))
     drop = drop.options(priority=1)
-    assert "`drop = drop.options(retries=1).after(numbers.step(1))`" in warning_of(drop.submit)[0]
+    text, _ = warning_of(drop.submit)
+    assert "runs without this .options() and .after()" in text
+    assert "`drop = drop.options(retries=1).after(numbers.step(1))`" in text
+
+
+def test_a_loop_that_changes_nothing_is_told_to_build_a_new_list() -> None:
+    backup = numbers.step(1)
+    drops = [scale.step(1), scale.step(2)]
+    advice = "Replace the loop with `drops = [drop.after(backup) for drop in drops]`"
+    for drop in drops:
+        drop = drop.after(backup)  # noqa: PLW2901
+    assert advice in warning_of(lambda: tasks_of(pair.step(*drops)))[0]
+    drops = [scale.step(1), scale.step(2)]
+    for drop in drops:
+        drop.after(backup)
+    assert advice in warning_of(lambda: tasks_of(pair.step(*drops)))[0]
+
+
+def test_the_new_list_has_the_order_and_gets_no_warning() -> None:
+    backup = numbers.step(1)
+    drops = [scale.step(1), scale.step(2)]
+    drops = [drop.after(backup) for drop in drops]
+    tasks = tasks_of(pair.step(*drops))
+    assert tasks["scale"]["needs"] == tasks["scale-2"]["needs"] == ["numbers"]
+
+
+def test_a_loop_that_does_more_is_not_told_to_assign_its_variable() -> None:
+    drops = [scale.step(1), scale.step(2)]
+    for number, drop in enumerate(drops):
+        drop.options(priority=number)
+    text, _ = warning_of(pair.step(*drops).submit)
+    assert "Put the result of `drop.options(priority=number)` in place of the original" in text
+
+
+def test_a_function_is_not_told_to_assign_its_parameter() -> None:
+    def protect(step: Any) -> None:
+        step = step.after(numbers.step(1))
+
+    drop = scale.step(1)
+    protect(drop)
+    assert "in the list or the caller that it comes from" in warning_of(drop.submit)[0]
+
+
+def test_a_later_step_that_nothing_keeps_gets_a_warning() -> None:
+    backup = numbers.step(1)
+    scale.step(1).after(backup)
+    assert "shop:scale will not run" in warning_of(backup.submit)[0]
+
+
+def test_options_of_a_function_on_a_line_of_their_own_get_a_warning() -> None:
+    def configure() -> None:
+        scale.options(retries=3)
+
+    text, line = warning_of(configure)
+    assert "Write scale.options(...).submit(...)" in text
+    assert line == "scale.options(retries=3)"
+    scale.options(retries=3).submit(1)
+
+
+def test_a_function_in_undoes_is_named() -> None:
+    function: Any = numbers
+    with pytest.raises(InvalidTask, match="undoes takes steps, not the function numbers"):
+        scale.step(1).options(when="failure", undoes=[function])
 
 
 def test_a_copy_under_another_name_that_is_never_used_gets_a_warning() -> None:
