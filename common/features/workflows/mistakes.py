@@ -13,7 +13,9 @@ from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
 from common.features.workflows.clean_ups import early_clean_ups
 from common.features.workflows.plain_references import plain_references
-from common.features.workflows.rollbacks import unclear_rollbacks
+from common.features.workflows.rollbacks import Steps, unclear_rollbacks
+from common.features.workflows.step_graph import StepGraph
+from common.features.workflows.undo_order import AdvisedOrder, undone_by
 from common.features.workflows.unseen_failures import unseen_failures
 from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
 from common.text.phrases import phrase
@@ -72,8 +74,16 @@ def task_mistakes(
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     path_of_steps = next(iter(tasks), ())[:-1]
     yield from unclear_rollbacks(path_of_steps, steps)
-    yield from unseen_failures(path_of_steps, steps)
+    yield from _undoing_mistakes(path_of_steps, steps)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
+
+
+def _undoing_mistakes(path: Path, steps: Steps) -> Iterator[Mistake]:
+    """Yield the missing needs of rollbacks and clean-ups. They share an order, so that their advice fits together."""
+    if any(map(undone_by, steps.values())):
+        order = AdvisedOrder(StepGraph(steps))
+        yield from unseen_failures(path, order)
+        yield from early_clean_ups(path, order)
 
 
 def _steps_in_call(path: Path, call: HttpCall, steps: Collection[str]) -> Iterator[Mistake]:
@@ -89,7 +99,6 @@ def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskS
         yield Mistake((*path, "stopAfter"), "stopAfter", phrase("effect.stop-after", english))
     if step.needs:
         yield from _needs_mistakes(path, step, tasks)
-        yield from early_clean_ups(path, step, tasks)
 
 
 def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:

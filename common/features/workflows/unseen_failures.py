@@ -1,86 +1,55 @@
 """Finds the failures that don't start a rollback, and so leave the work of its steps in place. Internal.
 
 A failure reaches a rollback only through skipped steps. It ends at a step that runs despite it, like another rollback.
-A set of steps is an int with one bit for each, because a workflow can have 1,000 steps with 100 needs each.
 """
 
-from collections.abc import Iterable, Iterator
-from functools import reduce
-from graphlib import TopologicalSorter
-from operator import or_
+from collections.abc import Iterator
 
 from common.domain.task import MAX_NEEDS
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import Condition
 from common.features.workflows.rollbacks import MOST_NAMED, Steps
+from common.features.workflows.step_graph import StepGraph, StepSet, union
 from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.undo_order import AdvisedOrder, undone_by
 from common.text.phrases import phrase
 
-StepSet = int
 
-
-def unseen_failures(path: Path, steps: Steps) -> Iterator[Mistake]:
+def unseen_failures(path: Path, order: AdvisedOrder) -> Iterator[Mistake]:
     """Yield a mistake for each rollback that misses a failure which its author probably expects to start it.
 
-    That is a failure of a later step, one that starts a rollback before it, or one of a step beside it that has a
-    rollback too. An author who means that writes an undone step into `needs`.
+    That is a failure of a later step, one that ends at a rollback, alarm or clean-up before it, or one of a step beside
+    it that has a rollback too. An author who means that writes an undone step into `needs`.
+    This adds the advised needs to `order`.
     """
-    if not any(map(_undone_by, steps.values())):
-        return
-    graph = _Graph(steps)
+    graph = order.graph
     rollbacks = _Rollbacks(graph)
-    for name, step in steps.items():
+    rollbacks.put_in_reverse_order(order)
+    for name, step in graph.steps.items():
         if missed := rollbacks.missed.get(name):
             field = "undoes" if step.undoes else "onEach"
-            only_later = missed == rollbacks.later[name]
-            why = _later_advice(step, graph.names(missed)) if only_later else _advice(step, missed, graph)
+            inner = rollbacks.inner.get(name, [])
+            if missed == rollbacks.later[name]:
+                why = _later_advice(step, graph.names(missed), inner)
+            else:
+                why = _advice(step, missed, inner, graph)
             yield Mistake((*path, name, field), field, why)
-
-
-class _Graph:
-    """The order of a workflow's steps. Each set in `before`, `after` and `fails_with` includes the step itself."""
-
-    def __init__(self, steps: Steps) -> None:
-        self.steps = steps
-        self.order = list(TopologicalSorter({name: step.needs for name, step in steps.items()}).static_order())
-        self.bit = {name: 1 << number for number, name in enumerate(steps)}
-        self.work = self.set_of(name for name, step in steps.items() if step.when == "success")
-        self.may_fail = self.work & ~self.set_of(name for name, step in steps.items() if step.allow_failure)
-        self.before = dict(self.bit)
-        self.after = dict(self.bit)
-        self.fails_with = dict(self.bit)
-        """The steps whose failure a step passes on to those that need it."""
-        for name in self.order:
-            self.before[name] |= _union(self.before, steps[name].needs)
-            if steps[name].when == "success":
-                self.fails_with[name] |= _union(self.fails_with, steps[name].needs)
-        for name in reversed(self.order):
-            for need in steps[name].needs:
-                self.after[need] |= self.after[name]
-
-    def set_of(self, names: Iterable[str]) -> StepSet:
-        return _union(self.bit, names)
-
-    def names(self, found: StepSet) -> list[str]:
-        """Return the steps of a set in the order in which they were written."""
-        digits = reversed(f"{found:b}")
-        return [name for name, digit in zip(self.steps, digits, strict=False) if digit == "1"]
-
-    def last_of(self, found: StepSet) -> list[str]:
-        """Return the fewest of these steps that a rollback must need to be started by a failure of each."""
-        names = self.names(found)
-        passed_on = reduce(or_, (self.fails_with[name] & ~self.bit[name] for name in names), 0)
-        return self.names(found & ~passed_on)
 
 
 class _Rollbacks:
     """Has the failures that each rollback has `missed`, and which of them are only `later` steps."""
 
-    def __init__(self, graph: _Graph) -> None:
+    def __init__(self, graph: StepGraph) -> None:
         self._graph = graph
-        self._undone = {name: undone for name in graph.order if (undone := _undone_by(graph.steps[name]))}
+        after_failure = [name for name in graph.order if graph.steps[name].when == "failure"]
+        self._undone = {name: undone for name in after_failure if (undone := undone_by(graph.steps[name]))}
         self._all = graph.set_of(self._undone)
-        self._seen = {name: _union(graph.fails_with, graph.steps[name].needs) for name in self._undone}
+        self._awaited: dict[str, StepSet] = {}
+        """The steps that each step waits for, also behind an alarm or a clean-up, but not behind a rollback."""
+        for name in graph.order:
+            needs = [need for need in graph.steps[name].needs if need not in self._undone]
+            self._awaited[name] = graph.bit[name] | union(self._awaited, needs)
+        self._seen = {name: union(graph.fails_with, graph.steps[name].needs) for name in self._undone}
         self._safe = {name: self._safe_needs(name) for name in self._undone}
         self.later = {name: self._later_steps(name) for name in self._undone}
         self._rollbacks_of: dict[str, StepSet] = {}
@@ -95,9 +64,27 @@ class _Rollbacks:
         self._advised: dict[str, StepSet] = {}
         """The failures that start a rollback once it has the advised `needs`. So one round of changes mends a chain."""
         self.missed: dict[str, StepSet] = {}
+        self.inner: dict[str, list[str]] = {}
+        """The rollbacks of later work that a rollback should wait for, if that work's failure is to start it."""
         for name in self._undone:
-            self.missed[name] = self.later[name] | self._missed_by_others(name)
-            self._advised[name] = self._seen[name] | _union(graph.fails_with, graph.names(self.missed[name]))
+            self._find_missed(name)
+
+    def put_in_reverse_order(self, order: AdvisedOrder) -> None:
+        """Find the `inner` rollbacks of each one that gets advice."""
+        warned = [name for name in self._undone if self.missed[name]]
+        for name in warned:
+            order.add_needs(name, self._graph.names(self.missed[name]))
+        for name in warned:
+            self.inner[name] = order.add_inner_steps(name, self._undone[name], self._all)
+        # A rollback must also see the failures that start its inner ones.
+        if any(self.inner.values()):
+            for name in order.in_order(self._all):
+                self._find_missed(name)
+
+    def _find_missed(self, name: str) -> None:
+        graph = self._graph
+        self.missed[name] = self.later[name] | self._missed_by_others(name)
+        self._advised[name] = self._seen[name] | union(graph.fails_with, graph.names(self.missed[name]))
 
     def _safe_needs(self, name: str) -> StepSet:
         """Return the steps that it can need without a cycle, even if all other rollbacks follow their advice too."""
@@ -105,17 +92,17 @@ class _Rollbacks:
         if not graph.after[name] & graph.work:
             return graph.work
         not_before = self._all & ~graph.before[name] | graph.bit[name]
-        return graph.work & ~_union(graph.after, graph.names(not_before))
+        return graph.work & ~union(graph.after, graph.names(not_before))
 
     def _later_steps(self, name: str) -> StepSet:
         """Return the steps after the undone ones, like a check. With any `needs`, its author has chosen among them."""
         step = self._graph.steps[name]
         if step.written_needs:
             return 0
-        return _union(self._graph.after, step.undoes) & ~self._graph.before[name] & self._safe[name]
+        return union(self._graph.after, step.undoes) & ~self._graph.before[name] & self._safe[name]
 
     def _missed_by_others(self, name: str) -> StepSet:
-        """Return the failures that start the rollback of another step, before or beside it, but not this rollback."""
+        """Return the failures that start a step before it, or a rollback beside it, but not this rollback."""
         graph = self._graph
         undone = self._undone[name]
         earlier = self._all & graph.before[name] & ~graph.bit[name]
@@ -124,25 +111,15 @@ class _Rollbacks:
         if is_meant or is_second:
             return 0
         unseen = graph.may_fail & self._safe[name] & ~self._seen[name]
-        of_same_steps = _union(self._rollbacks_of, undone)
-        before_work = _union(graph.before, undone)
-        awaited = graph.names(earlier & ~of_same_steps & ~before_work)
-        beside = graph.names(self._has_rollback & unseen & ~before_work & ~_union(graph.after, undone))
+        of_same_steps = union(self._rollbacks_of, undone)
+        before_work = union(graph.before, undone)
+        awaited = graph.names(earlier & ~of_same_steps & ~before_work) + self.inner.get(name, [])
+        hidden = self._awaited[name] & ~before_work
+        beside = graph.names(self._has_rollback & unseen & ~before_work & ~union(graph.after, undone))
         beside = [other for other in beside if not self._rollbacks_of[other] & of_same_steps]
         if all(graph.steps[work].only_if for work in undone):
             beside = [other for other in beside if not _are_alternatives(graph.steps, undone, other)]
-        return (_union(self._advised, awaited) | _union(self._checks_of, beside)) & unseen
-
-
-def _union(sets: dict[str, StepSet], names: Iterable[str]) -> StepSet:
-    return reduce(or_, map(sets.__getitem__, names), 0)
-
-
-def _undone_by(step: WorkflowTaskSpec) -> list[str]:
-    """Return nothing for a step that is no rollback, like a clean-up, or that may be only an alarm."""
-    if step.when != "failure":
-        return []
-    return [step.reached] if step.reached else step.undoes
+        return (hidden | union(self._advised, awaited) | union(self._checks_of, beside)) & unseen
 
 
 def _are_alternatives(steps: Steps, undone: list[str], other: str) -> bool:
@@ -159,28 +136,33 @@ def _exclude_each_other(first: object, second: object) -> bool:
     return {first.comparison, second.comparison} == {"equals", "notEquals"} and first.operand == second.operand
 
 
-def _later_advice(step: WorkflowTaskSpec, later: list[str]) -> str:
+def _later_advice(step: WorkflowTaskSpec, later: list[str], inner: list[str]) -> str:
     english = "a failure of {} does not start this rollback. Write `needs: [{}]` if it should, or `needs: {}` if not"
-    named = ", ".join(later[:MOST_NAMED])
-    return phrase("effect.unseen-failure", english, named, named, step.undoes[0])
+    needs = ", ".join([*later[:MOST_NAMED], *inner])
+    return phrase("effect.unseen-failure", english, _any_of(later[:MOST_NAMED]), needs, step.undoes[0])
 
 
-def _advice(step: WorkflowTaskSpec, missed: StepSet, graph: _Graph) -> str:
+def _advice(step: WorkflowTaskSpec, missed: StepSet, inner: list[str], graph: StepGraph) -> str:
     missed &= graph.may_fail
-    undone = _undone_by(step)
-    failing = ", ".join(graph.names(missed)[:MOST_NAMED])
+    undone = undone_by(step)
+    failing = graph.names(missed)[:MOST_NAMED]
     left = ", ".join(undone[:MOST_NAMED])
-    added = graph.last_of(missed)
+    added = [*graph.last_of(missed), *inner]
     meant = ", ".join([undone[0], *step.written_needs])
     if len({*added, *step.needs}) > MAX_NEEDS:
         english = (
             "a failure of {} and more steps does not start this rollback, so {} is not undone. "
             "If it should be, let this rollback need a new step that comes after them all. If not, write `needs: [{}]`"
         )
-        return phrase("effect.many-not-undone", english, failing, left, meant)
+        return phrase("effect.many-not-undone", english, ", ".join(failing), left, meant)
     english = (
         "a failure of {} does not start this rollback, so {} is not undone. "
         "Write `needs: [{}]` if it should be, or `needs: [{}]` if not"
     )
     needs = ", ".join(dict.fromkeys([*added, *step.written_needs]))
-    return phrase("effect.not-undone", english, failing, left, needs, meant)
+    return phrase("effect.not-undone", english, _any_of(failing), left, needs, meant)
+
+
+def _any_of(names: list[str]) -> str:
+    *others, last = names
+    return phrase("effect.any-of", "{} or {}", ", ".join(others), last) if others else last

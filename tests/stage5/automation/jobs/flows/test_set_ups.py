@@ -1,5 +1,7 @@
 """A clean-up names its set-up in `undoes`, so that a retry has what its work needs."""
 
+import re
+import time
 from typing import Any
 
 import pytest
@@ -209,6 +211,96 @@ def test_a_clean_up_that_does_not_wait_gets_the_line_to_write(
 @pytest.mark.parametrize("more", [{}, {"publish": {"needs": "work"}}, {"report": {"needs": ["up", "down"]}}])
 def test_a_clean_up_that_waits_for_the_work_gets_no_warning(more: Steps) -> None:
     assert mistakes(CLUSTER | more) == []
+
+
+def clean_up(set_up: str, *needs: str) -> dict[str, Any]:
+    return {"when": "always", "undoes": set_up, "needs": list(needs)}
+
+
+def following(steps: Steps, choice: int = 0) -> Steps:
+    """Return the steps with the first or the second line of each warning."""
+    changed = dict(steps)
+    for mistake in mistakes_of_workflow(Workflow.of(workflow(steps))):
+        line = re.findall(r"`needs: \[?(.*?)\]?`", mistake.why)[choice]
+        changed[mistake.path[1]] = steps[mistake.path[1]] | {"needs": line.split(", ")}
+    return changed
+
+
+def play_singly(flows: Flows, failing: str) -> str:
+    """Run all tasks, and return their names in order. No two of them may be ready at the same time."""
+    names = []
+    while ready := flows.ready():
+        (task,) = ready
+        names.append(task.removeprefix("w."))
+        flows.finish(task, ok=names[-1] != failing)
+    assert flows.violations() == []
+    return " ".join(names)
+
+
+NESTED: Steps = {"net": {}, "vm": {"needs": "net"}, "work": {"needs": "vm"}}
+NESTED |= {"rmnet": clean_up("net"), "rmvm": clean_up("vm")}
+BACK = {"when": "failure", "undoes": "deploy"}
+LOCKED: Steps = {"lock": {}, "deploy": {"needs": "lock"}, "back": BACK, "unlock": clean_up("lock")}
+BY_HAND = NESTED | {"rmnet": clean_up("net", "work"), "rmvm": clean_up("vm", "work")}
+
+
+@pytest.mark.parametrize(
+    ("steps", "failing", "ran"),
+    [
+        (NESTED, "", "net vm work rmvm rmnet"),
+        (NESTED, "vm", "net vm rmvm rmnet"),
+        (NESTED, "rmvm", "net vm work rmvm rmnet"),
+        (NESTED | {"test": {"needs": "work"}, "wipe": clean_up("work")}, "test", "net vm work test wipe rmvm rmnet"),
+        (BY_HAND, "work", "net vm work rmvm rmnet"),
+        (LOCKED, "deploy", "lock deploy back unlock"),
+        (LOCKED, "", "lock deploy unlock"),
+        (LOCKED | {"check": {"needs": "deploy"}}, "check", "lock deploy check back unlock"),
+        (LOCKED | {"unlock": clean_up("lock", "deploy")}, "deploy", "lock deploy back unlock"),
+        (LOCKED | {"hard": BACK | {"needs": "back"}}, "deploy", "lock deploy back hard unlock"),
+    ],
+)
+def test_with_the_advised_lines_the_outer_clean_up_comes_last(
+    flows: Flows, steps: Steps, failing: str, ran: str
+) -> None:
+    assert mistakes(steps)
+    assert mistakes(following(steps, 1)) == []
+    assert mistakes(following(steps)) == []
+    flows.submit(following(steps))
+    assert play_singly(flows, failing) == ran
+
+
+def test_the_warning_names_the_inner_clean_up() -> None:
+    (warning,) = mistakes(BY_HAND)
+    assert warning.endswith(
+        "this clean-up does not wait for rmvm, so it may undo net too early. "
+        "Write `needs: [work, rmvm]` if it should wait, or `needs: [work, net]` if not"
+    )
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        BY_HAND | {"rmnet": clean_up("net", "rmvm")},
+        BY_HAND | {"rmvm": clean_up("vm", "rmnet")},
+        BY_HAND | {"vm": {}, "work": {"needs": ["net", "vm"]}},
+        CLUSTER | {"deploy": {"needs": "work"}, "back": BACK},
+        CLUSTER | {"alarm": {"when": "failure", "needs": "work"}},
+    ],
+)
+def test_a_clean_up_need_not_wait_for_steps_outside_its_work(steps: Steps) -> None:
+    assert mistakes(steps) == []
+
+
+def test_many_nested_clean_ups_quickly_get_lines_that_are_accepted() -> None:
+    steps: Steps = {}
+    for number in range(500):
+        steps[f"s{number}"] = {"needs": f"s{number - 1}"} if number else {}
+        steps[f"c{number}"] = clean_up(f"s{number}")
+    started = time.process_time()
+    advised = following(steps)
+    assert time.process_time() - started < 5
+    assert advised["c0"]["needs"] == ["c1"]
+    assert mistakes(advised) == []
 
 
 def test_only_a_clean_up_is_refused_while_an_older_scheduler_runs(flows: Flows) -> None:

@@ -36,7 +36,30 @@ ON_MACHINES = REVERSE | {
 WITH_JOBS = REVERSE | {"deploy": {"job": "inner", "needs": "migrate"}, "undeploy": undo("deploy", job="inner")}
 VERIFIED = REVERSE | {"verify": {"needs": "undeploy"}, "unmigrate": undo("migrate", "verify")}
 TRIP: Steps = {"hotel": {}, "flight": {}, "unhotel": undo("hotel"), "unflight": undo("flight")}
+UNORDERED = TWO | {"unmigrate": undo("migrate")}
+LOGS = {"when": "always", "needs": "deploy"}
+LOGGED: Steps = {"migrate": {}, "deploy": {"needs": "migrate"}, "logs": LOGS, "unmigrate": undo("migrate", "logs")}
+REGIONS: Steps = {
+    "eu": {},
+    "us": {},
+    "check-eu": {"needs": "eu"},
+    "check-us": {"needs": "us"},
+    "undo-eu": undo("eu", "check-eu"),
+    "undo-us": undo("us", "check-us"),
+}
 STORIES = [
+    (LOGGED, "deploy", "unmigrate"),
+    (LOGGED | {"logs": LOGS | {"when": "failure"}}, "deploy", "unmigrate"),
+    (LOGGED | {"dump": LOGS, "logs": {"needs": "dump"}}, "deploy", "unmigrate"),
+    (LOGGED | {"undeploy": undo("deploy")}, "deploy", "undeploy unmigrate"),
+    (
+        LOGGED | {"migrate": EACH, "unmigrate": undo("migrate", "logs", onEach={"reached": "migrate"})},
+        "deploy",
+        "unmigrate",
+    ),
+    (UNORDERED, "deploy", "undeploy unmigrate"),
+    (UNORDERED | {"switch": {"needs": "deploy"}, "unswitch": undo("switch")}, "switch", "unswitch undeploy unmigrate"),
+    (UNORDERED | {"docs": {}, "undeploy": undo("deploy", "docs")}, "docs", "undeploy unmigrate"),
     (REVERSE, "deploy", "undeploy unmigrate"),
     (REVERSE, "migrate", "unmigrate"),
     (THREE, "switch", "unswitch undeploy unmigrate"),
@@ -100,7 +123,7 @@ def rollbacks_after(flows: Flows, failing: str) -> str:
     while tasks := flows.ready():
         parent = flows.redis.hget(flows.keys.workflow(flows.task(tasks[0]).workflow), "parent")
         ran.append(str(parent or tasks[0]).removeprefix(f"{run}.").partition(".")[0])
-        flows.finish(tasks[0], ok=ran[-1] != failing)
+        flows.finish(tasks[0], ok=ran[-1] not in failing.split())
     assert flows.violations() == []
     return " ".join(name for name in ran if name.startswith("un"))
 
@@ -134,6 +157,50 @@ def test_the_other_line_only_ends_the_warning(ready: Flows, steps: Steps, failin
     assert rollbacks_after(ready, failing) == before
 
 
+@pytest.mark.long
+def test_with_the_advised_line_a_rollback_waits_for_the_rollback_of_later_work(ready: Flows) -> None:
+    assert "Write `needs: [deploy, undeploy]` if it should," in warnings_of(UNORDERED)["unmigrate"]
+    store(ready, following(UNORDERED, MEND))
+    run = ready.run("release")
+    ready.finish(f"{run}.migrate")
+    ready.finish(f"{run}.deploy", ok=False)
+    assert ready.ready() == [f"{run}.undeploy"]
+
+
+def test_the_advice_keeps_the_log_step_before_the_rollback() -> None:
+    assert "Write `needs: [deploy, logs]` if it should be" in warnings_of(LOGGED)["unmigrate"]
+
+
+def test_the_advised_order_makes_no_cycle() -> None:
+    steps = UNORDERED | {"report": {"needs": ["deploy", "unmigrate"]}}
+    assert warnings_of(following(steps, MEND)) == {}
+
+
+@pytest.mark.long
+def test_independent_regions_say_so_and_roll_back_alone(ready: Flows) -> None:
+    assert warnings_of(REGIONS)["undo-eu"].startswith("a failure of us or check-us does not start this rollback")
+    assert store(ready, following(REGIONS, MEAN_IT)) == []
+    assert rollbacks_after(ready, "check-us") == "undo-us"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("fields", "failing", "rollbacks"),
+    [
+        ({"undoes": "deploy"}, "deploy", "undeploy undo-hard"),
+        ({}, "deploy", "undeploy"),
+        ({}, "deploy undeploy", "undeploy undo-hard"),
+        ({}, "migrate", ""),
+        ({}, "", ""),
+    ],
+)
+def test_a_second_rollback_is_a_fallback_only_without_undoes(
+    ready: Flows, fields: dict[str, str], failing: str, rollbacks: str
+) -> None:
+    assert store(ready, TWO | {"undo-hard": {"when": "failure", "needs": "undeploy", **fields}}) == []
+    assert rollbacks_after(ready, failing) == rollbacks
+
+
 def only_for(colour: str) -> dict[str, Any]:
     return {"onlyIf": {"task": "choose", "equals": colour}}
 
@@ -148,6 +215,10 @@ def only_for(colour: str) -> dict[str, Any]:
         TWO | {"check": {"needs": "migrate"}, "unmigrate": undo("migrate", "check")},
         TWO | {"report": {"needs": ["deploy", "undeploy"]}},
         TWO | {"docs": {}},
+        TWO | {"logs": LOGS, "undeploy": undo("deploy", "logs")},
+        LOGGED | {"deploy": {"needs": "migrate", "allowFailure": True}},
+        LOGGED | {"logs": LOGS | {"needs": "migrate"}},
+        TWO | {"old": {}, "wipe": LOGS | {"needs": "old"}, "migrate": {"needs": "wipe"}},
         TRIP | {"flight": {"allowFailure": True}, "unflight": undo("flight", "hotel")},
         TRIP | {"choose": {"returns": "text"}, "hotel": only_for("blue"), "flight": only_for("green")},
         TRIP | {"unflight": undo("flight", when="always"), "seat": {"needs": "flight"}},
