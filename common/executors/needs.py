@@ -25,6 +25,7 @@ RETRY_INTERVAL = 0.2
 LATE_OUTPUT_TIMEOUT = 10.0
 """Seconds to wait for output that is still on its way to Redis, for all needed tasks together."""
 _MIB = 1_048_576
+_MOST_NAMED_INPUTS = 3
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
 
 
@@ -85,19 +86,15 @@ def with_input_warnings(result: Result, warnings: Sequence[str]) -> Result:
     """
     if not warnings:
         return result
-    if masked := _first_of_type(warnings, _MaskedInput):
+    if masked := next((warning for warning in warnings if isinstance(warning, _MaskedInput)), ""):
         result = result.warn("masked-input", f"{masked}; give this task the secret instead")
-    if incomplete := _first_of_type(warnings, _IncompleteInput):
-        result = result.warn("incomplete-input", str(incomplete))
+    if incomplete := [warning for warning in warnings if isinstance(warning, _IncompleteInput)]:
+        result = result.warn("incomplete-input", ". ".join(incomplete[:_MOST_NAMED_INPUTS]))
     # Only those two kinds have a warning code. The error text shows the first warning of any kind.
     more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
     summary = f"warning: {warnings[0]}{more}"
     error = f"{result.error}; {summary}" if result.error else summary
     return replace(result, error=error)
-
-
-def _first_of_type(warnings: Sequence[str], warning_type: type[str]) -> str:
-    return next((warning for warning in warnings if isinstance(warning, warning_type)), "")
 
 
 class NeedsWriter:
@@ -154,7 +151,9 @@ class NeedsWriter:
             used = result.masked and f"{result.name}/returned" in self._command
             return _MaskedInput(f"$TASK_NEEDS/{result.name}/returned has *** in place of a secret") if used else ""
         (directory / "truncated").write_text(f"{missing}\n")
-        return incomplete_input(result.name, "output", missing, self._command, is_data=result.is_http_call)
+        # With `returns`, the data is the call's value, which is whole.
+        is_data = result.is_http_call and not (result.returned_json or result.large_value)
+        return incomplete_input(result.name, "output", missing, self._command, is_data=is_data)
 
     def _copy(self, read: Callable[[int], OutputPart], file: BinaryIO, *, is_http_call: bool) -> str:
         """Copy an output to the file. Returns what is missing, or ''."""

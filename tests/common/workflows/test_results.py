@@ -8,6 +8,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.domain.needed import NeededResult
 from common.domain.output import TaskOutput, as_text
+from common.domain.responses import LogPage
 from common.domain.result import Reason, Result, success
 from common.domain.status import Status
 from common.domain.task import Task
@@ -83,6 +84,25 @@ def test_a_cut_answer_of_a_url_warns_although_the_command_does_not_name_it(
     assert warning.kind == "incomplete-input"
     assert f"of the answer's {len(LINES):,} bytes were cut" in warning.message
     assert warning.message.endswith("Give that call `outputLimit: 2MiB` or more")
+
+
+def warnings_after_cut_calls(directory: Path, names: str, command: str = "", value: str = "") -> list[str]:
+    """Return the run's warnings for a command that needs one cut call for each letter."""
+    page = LogPage("", 0, 3, b"cut", complete=True, lost=5000)
+    calls = [NeededResult(name, Status.SUCCESS, 0, value, lambda _: page, is_http_call=True) for name in names]
+    found = needs.NeedsWriter(directory, CancelToken(), command).write(lambda: calls)
+    return [warning.message for warning in needs.with_input_warnings(success(), found).warnings]
+
+
+def test_one_warning_names_both_cut_answers(tmp_path: Path) -> None:
+    (warning,) = warnings_after_cut_calls(tmp_path, "ab")
+    assert "$TASK_NEEDS/a/output is incomplete" in warning
+    assert "$TASK_NEEDS/b/output is incomplete" in warning
+
+
+def test_a_cut_answer_with_a_whole_value_warns_only_a_command_that_names_the_output(tmp_path: Path) -> None:
+    assert not warnings_after_cut_calls(tmp_path, "a", "echo $PARAM_V", '"whole"')
+    assert warnings_after_cut_calls(tmp_path, "b", "cat $TASK_NEEDS/b/output", '"whole"')
 
 
 def test_an_output_whose_end_never_arrives_is_marked(
