@@ -98,13 +98,22 @@ class OldRun:
         names += [str(warning["step"]) for warning in warnings if step in warning.get("undone", ())]
         return list(dict.fromkeys(names))
 
+    def has_run(self, step: str) -> bool:
+        """Return whether this step has begun, in this run or in the one from which it was copied."""
+        tasks = [task for task in self.tasks if step_name(task.name) == step]
+        return any(self._has_run_earlier(task.name) if self._is_copy(step) else task.started_at for task in tasks)
+
     def _is_earlier_clean_up(self, task_name: str, set_up: str) -> bool:
         """Return whether this task stands for a clean-up of an earlier run. Such a task has no `undoes` of its own."""
         name = step_name(task_name)
         step = self.steps[name]
-        is_copy = self._origin and name in (*self._origin["reused"], *self._origin["waived"])
-        if not (is_copy and step.when == "always" and set_up in step.undoes):
-            return False
+        is_clean_up = step.when == "always" and set_up in step.undoes
+        return is_clean_up and self._is_copy(name) and self._has_run_earlier(task_name)
+
+    def _is_copy(self, step: str) -> bool:
+        return bool(self._origin and step in (*self._origin["reused"], *self._origin["waived"]))
+
+    def _has_run_earlier(self, task_name: str) -> bool:
         task = read_result(self._store, self.ref, task_name)
         return task.is_waived or not was_needless(task)
 

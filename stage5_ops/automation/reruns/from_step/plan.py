@@ -105,6 +105,13 @@ class Rerun:
                 found.update(self.workflow.tasks[name].needs)
         return found
 
+    def follows_clean_up(self, name: str) -> bool:
+        """Return whether this is a clean-up with `undoes`, and the new run has only steps that come after it."""
+        step = self._written.get(name)
+        if not (step and step.when == "always" and step.undoes):
+            return False
+        return set(self.runs) <= set(self._with_later_steps([name]))
+
     def _build(self) -> Workflow:
         try:
             run = build_run(self.revision, self.request)
@@ -160,8 +167,10 @@ class Rerun:
 
     def _undoing_step(self, name: str) -> str:
         """Return a rollback of this step, or its clean-up if the new run has work that needs it; or ''."""
-        for other in self.old.undone_by(name):
-            is_clean_up = self.old.steps[other].when == "always"
+        # Its author may have added `undoes` only after the failure.
+        clean_ups = [other for other, step in self._written.items() if step.when == "always" and name in step.undoes]
+        for other in (*self.old.undone_by(name), *filter(self.old.has_run, clean_ups)):
+            is_clean_up = self.old.steps[other].when != "failure"
             if not is_clean_up or work_between(self.workflow.tasks, name, other).intersection(self.runs):
                 return other
         return ""

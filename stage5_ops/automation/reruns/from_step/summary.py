@@ -64,6 +64,7 @@ def _warnings(rerun: Rerun) -> Iterator[str]:
         english = "{} was changed since {}, but its old result is reused"
         yield phrase("rerun.changed", english, listed(changed), old.name)
     handlers = sorted({step_name(task.name) for task in old.tasks if task.when != "success" and task.started_at})
+    handlers = [name for name in handlers if not rerun.follows_clean_up(name)]
     if guarded := sorted(rerun.before(handlers).intersection(rerun.reused)):
         english = "{} ran in {}. If that has undone the work of {}, start from there"
         yield phrase("rerun.cleaned-up", english, listed(handlers), old.name, listed(guarded))

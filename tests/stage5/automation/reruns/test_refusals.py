@@ -35,6 +35,33 @@ def test_a_set_up_that_was_cleaned_up_is_reused_only_if_no_step_needs_it(office:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_copy", [False, True])
+def test_that_also_holds_if_undoes_was_added_after_the_run(office: Pipelines, is_copy: bool) -> None:
+    down = {"needs": "load", "when": "always"}
+    steps = ETL | {"down": down, "mail": {"needs": ["load", "down"]}}
+    old = office.ended(steps, "mail" if is_copy else "load")
+    if is_copy:
+        old = office.again(old, "mail")
+        office.play(old)
+    office.flow("etl", steps | {"down": down | {"undoes": "convert"}})
+    assert "start from convert too" in office.why_not(old, "load")
+    assert office.play(office.again(old, "load", "convert")) == ["convert", "load", "down", "mail"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("fields", "start", "warns"),
+    [({"undoes": "convert"}, "mail", False), ({"undoes": "convert"}, "publish", True), ({}, "mail", True)],
+)
+def test_a_step_after_a_clean_up_with_undoes_starts_without_a_warning(
+    office: Pipelines, fields: dict[str, str], start: str, warns: bool
+) -> None:
+    down = {"needs": "load", "when": "always", **fields}
+    old = office.ended(ETL | {"down": down, "mail": {"needs": ["load", "down"]}, "publish": {"needs": "load"}})
+    assert any("If that has undone" in warning for warning in office.plan(old, start)["warnings"]) == warns
+
+
+@pytest.mark.long
 def test_a_reused_step_is_rolled_back_and_a_retry_says_that_it_stays_undone(office: Pipelines) -> None:
     old = office.ended(ETL | {"back": {"undoes": "convert", "needs": "load", "when": "failure"}})
     new = office.again(old, "load")
