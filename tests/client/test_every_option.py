@@ -68,7 +68,7 @@ def test_an_option_of_a_step_is_sent(recording: Client) -> None:
 @pytest.mark.filterwarnings("error")
 def test_the_spellings_that_the_warnings_name_get_none(recording: Client) -> None:
     function = submittable(env={"A": "1"})(env=None)(env={"B": "2"})(json.loads)
-    function.options(env=None).options(env={"C": "3"}, request_id="a")
+    _ = function.options(env=None).options(env={"C": "3"}, request_id="a")
     with pytest.raises(SentError):
         recording.submit_workflow(submittable(json.dumps).step(1).after(function.step("1")).options(when="failure"))
 
