@@ -29,7 +29,8 @@ def unseen_failures(path: Path, order: AdvisedOrder) -> Iterator[Mistake]:
         if missed := rollbacks.missed.get(name):
             field = "undoes" if step.undoes else "onEach"
             inner = rollbacks.inner.get(name, [])
-            if missed == rollbacks.later[name]:
+            is_short = missed.bit_count() <= MOST_NAMED or not missed & graph.may_fail
+            if missed == rollbacks.later[name] and is_short:
                 why = _later_advice(step, graph.names(missed), inner)
             else:
                 why = _advice(step, missed, inner, graph)
@@ -139,13 +140,13 @@ def _exclude_each_other(first: object, second: object) -> bool:
 def _later_advice(step: WorkflowTaskSpec, later: list[str], inner: list[str]) -> str:
     english = "a failure of {} does not start this rollback. Write `needs: [{}]` if it should, or `needs: {}` if not"
     needs = ", ".join([*later[:MOST_NAMED], *inner])
-    return phrase("effect.unseen-failure", english, _any_of(later[:MOST_NAMED]), needs, step.undoes[0])
+    return phrase("effect.unseen-failure", english, _any_of(later), needs, step.undoes[0])
 
 
 def _advice(step: WorkflowTaskSpec, missed: StepSet, inner: list[str], graph: StepGraph) -> str:
     missed &= graph.may_fail
     undone = undone_by(step)
-    failing = graph.names(missed)[:MOST_NAMED]
+    failing = graph.names(missed)
     left = ", ".join(undone[:MOST_NAMED])
     added = [*graph.last_of(missed), *inner]
     meant = ", ".join([undone[0], *step.written_needs])
@@ -154,7 +155,7 @@ def _advice(step: WorkflowTaskSpec, missed: StepSet, inner: list[str], graph: St
             "a failure of {} and more steps does not start this rollback, so {} is not undone. "
             "If it should be, let this rollback need a new step that comes after them all. If not, write `needs: [{}]`"
         )
-        return phrase("effect.many-not-undone", english, ", ".join(failing), left, meant)
+        return phrase("effect.many-not-undone", english, ", ".join(failing[:MOST_NAMED]), left, meant)
     english = (
         "a failure of {} does not start this rollback, so {} is not undone. "
         "Write `needs: [{}]` if it should be, or `needs: [{}]` if not"
@@ -164,5 +165,7 @@ def _advice(step: WorkflowTaskSpec, missed: StepSet, inner: list[str], graph: St
 
 
 def _any_of(names: list[str]) -> str:
+    if len(names) > MOST_NAMED:
+        return phrase("effect.any-of-many", "{} or another step", ", ".join(names[:MOST_NAMED]))
     *others, last = names
     return phrase("effect.any-of", "{} or {}", ", ".join(others), last) if others else last

@@ -171,6 +171,14 @@ def test_the_advice_keeps_the_log_step_before_the_rollback() -> None:
     assert "Write `needs: [deploy, logs]` if it should be" in warnings_of(LOGGED)["unmigrate"]
 
 
+@pytest.mark.long
+def test_the_advised_line_also_covers_steps_that_the_warning_does_not_name(ready: Flows) -> None:
+    steps: Steps = {"s0": {}, "undo": undo("s0")} | {f"s{n}": {"needs": f"s{n - 1}"} for n in range(1, 25)}
+    assert "s19, s20 or another step does not start this rollback" in warnings_of(steps)["undo"]
+    assert store(ready, following(steps, MEND)) == []
+    assert rollbacks_after(ready, "s24") == "undo"
+
+
 def test_the_advised_order_makes_no_cycle() -> None:
     steps = UNORDERED | {"report": {"needs": ["deploy", "unmigrate"]}}
     assert warnings_of(following(steps, MEND)) == {}
