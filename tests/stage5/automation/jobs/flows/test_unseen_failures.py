@@ -57,6 +57,8 @@ STORIES = [
         "deploy",
         "unmigrate",
     ),
+    (REVERSE | {"undeploy": {"when": "failure", "needs": "deploy"}}, "deploy", "undeploy unmigrate"),
+    (REVERSE | {"undeploy": undo("deploy", when="always")}, "deploy", "undeploy unmigrate"),
     (UNORDERED, "deploy", "undeploy unmigrate"),
     (UNORDERED | {"switch": {"needs": "deploy"}, "unswitch": undo("switch")}, "switch", "unswitch undeploy unmigrate"),
     (UNORDERED | {"docs": {}, "undeploy": undo("deploy", "docs")}, "docs", "undeploy unmigrate"),
@@ -207,6 +209,16 @@ def test_a_second_rollback_is_a_fallback_only_without_undoes(
 ) -> None:
     assert store(ready, TWO | {"undo-hard": {"when": "failure", "needs": "undeploy", **fields}}) == []
     assert rollbacks_after(ready, failing) == rollbacks
+
+
+@pytest.mark.long
+def test_a_fallback_that_is_not_needed_leaves_no_warning_on_the_run(ready: Flows) -> None:
+    ready.submit({"deploy": {}, "back": undo("deploy"), "restore": {"when": "failure", "needs": "back"}})
+    ready.finish("w.deploy", ok=False)
+    ready.finish("w.back")
+    run = ready.service.workflow("w")
+    assert run
+    assert (run["status"], run["warnings"]) == ("FAILED", [])
 
 
 def only_for(colour: str) -> dict[str, Any]:
