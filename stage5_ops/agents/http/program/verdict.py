@@ -99,19 +99,19 @@ def _check_text(expected: str, document: Any, body: Body) -> str:
     wanted = expected.strip().replace("\r\n", "\n")
     place = find_words(body.text, wanted)
     if place is Place.KEY:
-        return _key_warning(wanted, document)
+        return _key_warning(wanted, document, body)
     if place is Place.MARKUP:
         return _markup_warning(wanted, body)
     if place is Place.TEXT:
         key = wanted.strip('":')
         is_denied = isinstance(document, dict) and key in _FLAGS and _means_failure(key, document.get(key))
-        return _key_warning(key, document) if is_denied else ""
+        return _key_warning(key, document, body) if is_denied else ""
     if body.is_too_large or (body.problem and not wanted.isascii()):
         raise Unchecked(f"`expect.text` can't be checked: the answer {body.problem}")
     raise CallFailed(f"the answer does not contain the words {_shown(wanted)}; it is {_shown(body.text.strip())}")
 
 
-def _key_warning(words: str, document: Any) -> str:
+def _key_warning(words: str, document: Any, body: Body) -> str:
     # `expect.json` fails if only a part of the answer is JSON.
     advice = _ADD_VALUE if document is _NOT_JSON else _SET_JSON
     if good := _good_flag(words, document, _DEEPEST_FLAG):
@@ -120,6 +120,9 @@ def _key_warning(words: str, document: Any) -> str:
             advice = f"In `expect`, replace `text` with `json: {line}`"
     if sign := next(_signs_of_failure(document), ""):
         return _failure_warning(sign, advice)
+    # `expect.json` can't ask for a key with any value, like a new id.
+    if not good and words not in _FLAGS and re.fullmatch(r"[\w-]{1,100}", words) and f'"{words}":' in body.text:
+        advice += f". If only a good answer has this key, write `text: '\"{words}\":'`"
     return f"the words of `expect.text` are only in a key of the answer, which a failure can have too. {advice}"
 
 

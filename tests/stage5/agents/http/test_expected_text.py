@@ -129,6 +129,14 @@ def test_a_key_in_quotes_does_not_hide_that_it_is_false(words: str, call: Caller
     assert FLAG in result.warnings[0].message
 
 
+def test_a_key_with_any_value_can_be_expected_as_the_warning_says(call: Caller, app: Application) -> None:
+    app.answers(whole(b'{"orderId": "A17"}'))
+    (warning,) = call({"url": app.url, "expect": {"text": "orderId"}}).result().warnings
+    assert warning.message.endswith("""write `text: '"orderId":'`""")
+    result = call({"url": app.url, "expect": {"text": '"orderId":'}}).result()
+    assert (result.status, result.warnings) == (Status.SUCCESS, ())
+
+
 def test_a_key_is_enough_beside_a_test_of_the_json(call: Caller, app: Application) -> None:
     app.answers(whole(b'{"success": true}'))
     result = call({"url": app.url, "expect": {"text": "success", "json": {"success": True}}}).result()

@@ -37,7 +37,7 @@ def of_decorator(options: Fields) -> None:
 
 def of_follower(options: Fields) -> None:
     first = task(json.loads).step("1")
-    task(json.dumps).step(1).after(first).options(**options)
+    _follower = task(json.dumps).step(1).after(first).options(**options)
     workflow_document({"tasks": first})
 
 
