@@ -215,6 +215,8 @@ class Candidates(Protocol):
 class Strategy(Protocol):
     """Chooses the agent for a task. Called by one thread, once for each task; must not block.
 
+    A custom strategy gets the task with all its stored fields. Of its secrets, it gets only the names.
+
     It may have an attribute `because`, a text that explains its choice in the stored decision. Placeholders like
     `{load}` and `{weight}` in it are filled in from the candidate.
     """

@@ -1,4 +1,4 @@
-"""A custom strategy that raises, hangs or returns the wrong thing delays only the task for which it does."""
+"""A custom strategy gets the whole task. If it raises, hangs or returns the wrong thing, only that task waits."""
 
 import json
 import sys
@@ -10,13 +10,16 @@ from typing import Any
 import pytest
 
 from common.clock import SystemClock
-from common.contracts import Candidate, Candidates
+from common.contracts import Candidate, Candidates, Strategy
 from common.domain.status import Status
 from common.domain.task import Task, TaskSpec
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.strategies import guard
+from common.strategies.built_in import LeastLoad
 from stage2_zk.scheduler.placement import Placement
+from stage2_zk.scheduler.tuning.placement import TunedPlacement
+from tests.stage2.conftest import LeaderHarness, record_calls
 from tests.support.servers import FakeRedisServer
 
 
@@ -93,3 +96,76 @@ def test_a_ranking_that_raises_between_two_choices_does_not_stop_the_leader(plac
     assert placement.choose_agents([task("least")])[0]
     placement.refresh()
     assert placement.choose_agents([task("after")])[0]
+
+
+class Watching:
+    """Keeps the tasks that it gets."""
+
+    def __init__(self) -> None:
+        self.tasks: list[Task] = []
+
+    def __call__(self, task: Task, candidates: Candidates) -> Candidate:
+        self.tasks.append(task)
+        return candidates[0]
+
+
+def placement_with(
+    harness: LeaderHarness, strategy: Strategy, kind: type[Placement] = Placement, **options: Any
+) -> Placement:
+    agents = [Candidate("agent-1", "b", 20, labels={"vault": "yes"})]
+    placement = kind(harness.store, lambda: agents, {"mine": strategy}, "mine", harness.clock, **options)
+    placement.refresh()
+    return placement
+
+
+@pytest.mark.parametrize("kind", [Placement, TunedPlacement])
+def test_it_gets_every_field_as_submitted_however_long(harness: LeaderHarness, kind: type[Placement]) -> None:
+    long = "x" * 5000
+    harness.submit(content=f"echo {long}", tags={"user": "vip"}, priority=9, env={"A": long}, args=[long], cwd="/srv")
+    harness.submit()
+    watching = Watching()
+
+    placement_with(harness, watching, kind).choose_agents(harness.store.ready_tasks())
+
+    vip, plain = (seen.spec for seen in watching.tasks)
+    assert (vip.tags, vip.priority, vip.cwd) == ({"user": "vip"}, 9, "/srv")
+    assert (vip.content, vip.env, vip.args) == (f"echo {long}", {"A": long}, [long])
+    assert (plain.content, plain.tags, plain.priority) == ("true", {}, 4)
+
+
+def test_it_gets_the_names_of_secrets_and_the_labels_that_they_add(harness: LeaderHarness) -> None:
+    def add_label(tasks: list[Task]) -> dict[str, tuple[Task, str]]:
+        (ready,) = tasks
+        spec = ready.spec.model_copy(update={"labels": {"vault": "yes"}})
+        return {ready.task_id: (replace(ready, spec=spec), "for its secret")}
+
+    harness.submit(secrets={"PASSWORD": "db"})
+    watching = Watching()
+
+    placement_with(harness, watching, add_required_labels=add_label).choose_agents(harness.store.ready_tasks())
+
+    (seen,) = watching.tasks
+    assert seen.spec.labels == {"vault": "yes"}
+    assert seen.spec.secrets == {"PASSWORD": "db"}
+    assert dict(seen.secret_values) == {}
+
+
+def test_a_task_with_invalid_data_still_gets_an_agent_that_reports_it(harness: LeaderHarness) -> None:
+    (task_id,) = harness.submit()
+    harness.redis.hset(harness.keys.task(task_id), "tags", "{")
+
+    assignments, _ = placement_with(harness, Watching()).choose_agents(harness.store.ready_tasks())
+
+    assert [assignment.task_id for assignment in assignments] == [task_id]
+
+
+def test_a_built_in_strategy_costs_no_request(harness: LeaderHarness, monkeypatch: pytest.MonkeyPatch) -> None:
+    harness.submit(3, tags={"user": "vip"})
+    placement = placement_with(harness, LeastLoad())
+    ready = harness.store.ready_tasks()
+    reads = record_calls(monkeypatch, harness.store, "_read_hashes")
+
+    assignments, _ = placement.choose_agents(ready)
+
+    assert len(assignments) == 3
+    assert reads == []
