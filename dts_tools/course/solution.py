@@ -4,6 +4,7 @@ import difflib
 from collections.abc import Mapping
 from pathlib import Path
 
+from dts_tools.course import java
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import COMMANDS, BadFolder, StudentFolder
 
@@ -26,14 +27,20 @@ def changes(lesson: Lesson) -> Mapping[str, tuple[Lesson | None, str]]:
     return found
 
 
-def save(lesson: Lesson, parent: Path) -> Path:
-    """Write the programs and a learn.toml into a new folder, and return it. Raises BadFolder if it exists."""
+def save(lesson: Lesson, parent: Path, *, in_java: bool = False) -> Path:
+    """Write the programs and a learn.toml into a new folder, and return it. Raises BadFolder if it exists.
+
+    `in_java` writes the Java project that solves the whole stage.
+    """
     folder, programs = parent / f"solution-{lesson}", lesson.solution()
     try:
         folder.mkdir()
-        for role, path in programs.items():
-            (folder / f"{role}.py").write_bytes(path.read_bytes())
-        (folder / COMMANDS).write_text("".join(f'{role} = "python {role}.py"\n' for role in programs))
+        if in_java:
+            java.write_solution(lesson.stage, folder)
+        else:
+            for role, path in programs.items():
+                (folder / f"{role}.py").write_bytes(path.read_bytes())
+            (folder / COMMANDS).write_text("".join(f'{role} = "python {role}.py"\n' for role in programs))
     except FileExistsError:
         raise BadFolder("exists", file=folder) from None
     except OSError as error:

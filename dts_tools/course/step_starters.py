@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from dts_tools.course import java
 from dts_tools.course.course import Lesson
 from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.starters import translated
@@ -22,13 +23,15 @@ def copy_starters(lesson: Lesson, folder: StudentFolder, language: str = "en") -
     """Copy the starters of a step, with comments in this language. Raises BadFolder.
 
     A starter becomes the program of its role if the student has none. Otherwise it is written next to that program.
+    A starter in Python never becomes a program of a student who writes Java.
     """
     try:
         commands = folder.commands()
     except NoFolder:
         commands = {}
     try:
-        return [_copy(lesson, role, folder.path, commands, language) for role in lesson.starters()]
+        copy = _copy_java if java.is_java(folder) else _copy
+        return [copy(lesson, role, folder.path, commands, language) for role in lesson.starters()]
     except OSError as error:
         raise BadFolder("unwritable", file=error.filename, error=error.strerror) from error
 
@@ -41,10 +44,31 @@ def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str], 
         if role not in commands:
             _add_line(folder / COMMANDS, f'{role} = "python {program.name}"')
         return CopiedStarter("made", role, program.name)
-    beside = folder / f"{role}_{lesson.stage}_{lesson.number}.py"
+    return _copy_beside(lesson, role, lesson.starters()[role], folder, language)
+
+
+def _copy_java(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str], language: str) -> CopiedStarter:
+    starter = lesson.starters()[role].with_suffix(".java")
+    if not starter.is_file():
+        example = _copy_beside(lesson, role, lesson.starters()[role], folder, language)
+        return CopiedStarter("python", role, example.file)
+    program = folder / java.source_of(role)
+    # Only in a project that began with our starter is it known how a class is built and started.
+    is_our_project = any(java.JAR in command for command in commands.values()) and program.parent.is_dir()
+    is_wanted = role not in commands or commands[role].split()[-1] == program.stem
+    if not is_our_project or not is_wanted or program.exists():
+        return _copy_beside(lesson, role, starter, folder, language)
+    program.write_text(translated(starter, language), encoding="utf-8")
+    if role not in commands:
+        _add_line(folder / COMMANDS, f'{role} = "{java.command_of(role)}"')
+    return CopiedStarter("made", role, java.source_of(role))
+
+
+def _copy_beside(lesson: Lesson, role: str, starter: Path, folder: Path, language: str) -> CopiedStarter:
+    beside = folder / f"{role}_{lesson.stage}_{lesson.number}{starter.suffix}"
     if beside.exists():
         return CopiedStarter("kept", role, beside.name)
-    beside.write_text(text, encoding="utf-8")
+    beside.write_text(translated(starter, language), encoding="utf-8")
     return CopiedStarter("beside", role, beside.name)
 
 

@@ -79,7 +79,7 @@ def learn(
 
     \b
     Examples:
-      dts learn start             make a first agent here, in Python; `start sh` makes one in sh
+      dts learn start             make a first agent here, in Python; or `start java`, `start sh`
       dts learn start 2           begin or continue stage 2: print its next task
       dts learn start 2.1         make the starter of a step that begins a new program or library
       dts learn                   check the next step

@@ -28,12 +28,16 @@ def begin(language: str, folder: Path, comments: str = "en") -> tuple[list[str],
     Returns the names of the new files, and of those that existed.
     """
     made, kept = [], []
-    for source in sorted((_FOLDER / language).iterdir()):
-        if source.is_file():
-            try:
-                with (folder / source.name).open("x", encoding="utf-8") as file:
-                    file.write(translated(source, comments))
-                made.append(source.name)
-            except FileExistsError:
-                kept.append(source.name)
+    for source in sorted((_FOLDER / language).rglob("*")):
+        name = source.relative_to(_FOLDER / language)
+        # Python and an IDE may have left their output beside the sources.
+        if not source.is_file() or name.parts[0] in ("__pycache__", "target"):
+            continue
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        try:
+            with (folder / name).open("x", encoding="utf-8") as file:
+                file.write(translated(source, comments))
+            made.append(str(name))
+        except FileExistsError:
+            kept.append(str(name))
     return made, kept

@@ -12,6 +12,7 @@ from rich.text import Text
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
+from dts_tools.course.java import is_java
 from dts_tools.course.servers import Servers, private_servers
 from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.course.terminal.page import StepPage
@@ -113,12 +114,13 @@ class CourseSession:
     def solution(self, lesson: Lesson, form: str = "solution") -> ExitCode:
         """Print our programs for a step. The form "diff" prints only the changes, and "save" writes a new folder."""
         page = SolutionPage(self.console, lesson, self.language)
+        in_java = is_java(self.folder)
         if form == "save":
-            page.save(self.folder.path)
+            page.save(self.folder.path, in_java=in_java)
         elif form == "diff":
-            page.diff()
+            page.diff(in_java=in_java)
         else:
-            page.whole()
+            page.whole(in_java=in_java)
         return ExitCode.OK
 
     def _offer_check(self, lesson: Lesson) -> None:

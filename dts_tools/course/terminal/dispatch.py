@@ -2,6 +2,7 @@
 
 import math
 import shlex
+import shutil
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,6 +11,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
+from dts_tools.course import java
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult
@@ -108,6 +110,7 @@ def _learn(number: str, texts: Texts, wanted: LearnOptions) -> ExitCode:
     if number.isdigit() and int(number) in STAGES:
         if wanted.mode in ("show", "hint", "solution", "diff", "save"):
             raise click.UsageError(texts("usage.stage", mode=wanted.mode, stage=number))
+        _build(course)
         return course.check_stage(int(number))
     one = _lesson(number, texts) if number else folder.current()
     if one is None:
@@ -142,7 +145,25 @@ def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOpti
         return ExitCode.USAGE
     if wanted.mode == "watch":
         return _watch(course, wanted, texts)
+    _build(course)
     return _as_json(course, one) if wanted.as_json else _check(course, one)
+
+
+def _build(course: CourseSession) -> None:
+    """Build the student's outdated jars, so that a check judges the current sources. Raises BadFolder."""
+    try:
+        jars = java.outdated_jars(course.folder)
+    except NoFolder:
+        return
+    texts = load("dts_tools.course", course.language)
+    for jar in jars:
+        name = jar.relative_to(course.folder.path)
+        # Unzipping changes time stamps too, so the jar may be the right one.
+        if jar.is_file() and not shutil.which("mvn"):
+            click.echo(texts("java.stale", file=name), err=True)
+        else:
+            click.echo(texts("java.building", file=name), err=True)
+            java.build(jar)
 
 
 def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
@@ -184,7 +205,9 @@ def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
         page.print(texts("course.kept", file=name))
     if made:
         page.print(texts("course.made", files=", ".join(made)))
-        prose(page, texts("course.first"))
+        prose(page, texts("java.first" if language == "java" else "course.first"))
+    if language == "java" and COMMANDS in kept and not java.is_java(StudentFolder(folder)):
+        prose(page, texts("java.unused", command=java.command_of("agent")))
     course = CourseSession(StudentFolder(folder), page, wanted.language)
     course.go_on((course.folder.current() or lessons()[-1]).stage)
     return ExitCode.OK
@@ -244,7 +267,12 @@ def _watch(course: CourseSession, wanted: LearnOptions, texts: Texts) -> ExitCod
         if one is None:
             course.announce()
             return ExitCode.OK
-        _check(course, one)
+        try:
+            _build(course)
+        except BadFolder as error:
+            click.echo(error.translated(wanted.language), err=True)
+        else:
+            _check(course, one)
         course.console.print()
         course.console.print(texts("step.changed", folder=course.folder.path), style="dim", soft_wrap=True)
         _await_save(course.folder.path, saved)

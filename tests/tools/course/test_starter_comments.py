@@ -17,11 +17,11 @@ pytestmark = pytest.mark.long
 COURSE = ROOT / "dts_tools/course"
 STARTERS = sorted(
     file
-    for pattern in ("starters/*/*", "stage*/starters/*")
+    for pattern in ("starters/*/**/*", "stage*/starters/*")
     for file in COURSE.glob(pattern)
     if file.is_file() and file.parent.name != "__pycache__"
 )
-COMMENT = re.compile(r'(?:^|\s)#(?!!)(.*)|"""((?s:.*?))"""', re.MULTILINE)
+COMMENT = re.compile(r'(?:^|\s)#(?!!)(.*)|"""((?s:.*?))"""|(?:^|\s)// (.*)|<!--(.*)-->', re.MULTILINE)
 CHINESE = re.compile("[一-鿿]")
 each_starter = pytest.mark.parametrize("starter", STARTERS, ids=lambda file: str(file.relative_to(COURSE)))
 
@@ -46,7 +46,7 @@ def test_the_code_is_the_same_in_both_languages(starter: Path) -> None:
         ast.parse(chinese)
 
 
-@pytest.mark.parametrize("what", ["python", "sh", "2.2", "4.5"])
+@pytest.mark.parametrize("what", ["python", "java", "sh", "2.2", "4.5"])
 @pytest.mark.parametrize(
     ("options", "language"), [([], "zh_CN"), (["--lang", "zh-CN"], "")], ids=["LANGUAGE", "option"]
 )
@@ -56,14 +56,14 @@ def test_a_chinese_student_gets_chinese_comments(
     monkeypatch.chdir(tmp_path)
     done = CliRunner(env={"LC_ALL": "C.UTF-8", "LANGUAGE": language}).invoke(learn, ["start", what, *options])
     assert done.exit_code == 0
-    comments = [line for file in tmp_path.iterdir() for line in _comments(file.read_text())]
+    comments = [line for file in tmp_path.rglob("*.*") for line in _comments(file.read_text())]
     assert comments
     assert all(CHINESE.search(line) for line in comments)
 
 
 def _comments(text: str) -> list[str]:
     """Return the lines of all comments and docstrings, without the indented examples."""
-    lines = (line for comment, docstring in COMMENT.findall(text) for line in (comment + docstring).splitlines())
+    lines = (line for groups in COMMENT.findall(text) for line in "".join(groups).splitlines())
     return [line.strip() for line in lines if line.strip() and not line.startswith("    ")]
 
 
