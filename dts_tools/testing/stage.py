@@ -1,6 +1,7 @@
 """FakeStage: a stage that runs on fakeredis, with the methods that a test needs."""
 
 import json
+import math
 from collections.abc import Mapping
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
@@ -20,13 +21,14 @@ from common.store.reasons import decode_wait_reason
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
-from dts_client import Client, Task
+from dts_client import Client
+from dts_client.api import TaskOrId, id_of
 from dts_client.function_task import default_client
 from dts_tools.demo.engine.worlds import in_process
 from dts_tools.lab.aliases import LEADER
 from dts_tools.lab.errors import NoSuchMember, WrongState
 from dts_tools.lab.stages import RoleCounts, stage
-from dts_tools.lab.until import until
+from dts_tools.lab.until import WaitTimeout, until
 
 if TYPE_CHECKING:
     from dts_tools.demo.engine.in_process import InProcessWorld
@@ -40,7 +42,10 @@ ENDED = [status for status in Status if status.final]
 
 
 class FakeStage:
-    """A running stage. Its members have the names that `dts ps` shows, like agent-1, scheduler-2 and redis."""
+    """A running stage. Its members have the names that `dts ps` shows, like agent-1, scheduler-2 and redis.
+
+    Each `task_id` can also be the object that the client has returned for a task. Anything else raises TypeError.
+    """
 
     def __init__(self, world: "InProcessWorld", settings: Settings, opened: ExitStack) -> None:
         self.redis = world.redis
@@ -56,26 +61,35 @@ class FakeStage:
             raise InvalidTask(f"the store has refused the task: {submitted.answer}")
         return submitted.task_id
 
-    def task(self, task_id: str) -> dict[str, str]:
+    def task(self, task_id: TaskOrId) -> dict[str, str]:
         """Return the hash `task:<task_id>`, with the reason of a parked task. It is empty for an unknown id."""
+        __tracebackhide__ = True
+        key = self._keys.task(id_of(task_id))
         with redis_errors():
-            task = {str(name): str(value) for name, value in self.redis.hgetall(self._keys.task(task_id)).items()}
+            task = {str(name): str(value) for name, value in self.redis.hgetall(key).items()}
             reason = self.redis.hget(self._keys.wait_queue_reasons, task["parkedIn"]) if "parkedIn" in task else None
         return decode_wait_reason(reason) | task
 
-    def history(self, task_id: str) -> list[dict[str, Any]]:
-        """Return the changes of a task, oldest first. Each has `verb`, `to` (the new status) and `by` (the member)."""
-        with redis_errors():
-            return [json_object(str(entry)) for entry in self.redis.lrange(self._keys.history(task_id), 0, -1)]
+    def history(self, task_id: TaskOrId) -> list[dict[str, Any]]:
+        """Return the changes of a task, oldest first. Each has `verb`, `to` (the new status) and `by` (the member).
 
-    def wait(self, task_id: str | Task, status: str = "SUCCESS", *, within: float = WITHIN) -> dict[str, str]:
+        Raises LookupError for an unknown id, because an empty list would satisfy every `assert not any(…)`.
+        """
+        __tracebackhide__ = True
+        task_id = id_of(task_id)
+        with redis_errors():
+            entries = self.redis.lrange(self._keys.history(task_id), 0, -1)
+        if not entries and not self.task(task_id):
+            raise _no_such_task(task_id)
+        return [json_object(str(entry)) for entry in entries]
+
+    def wait(self, task_id: TaskOrId, status: str = "SUCCESS", *, within: float = WITHIN) -> dict[str, str]:
         """Wait up to `within` seconds until the task has this status, and return its hash.
 
         Raises AssertionError after that time, or at once if the task has ended with another status.
         """
         __tracebackhide__ = True
-        if isinstance(task_id, Task):
-            task_id = task_id.task_id
+        task_id = id_of(task_id)
         if status not in list(Status):
             raise ValueError(f"{status!r} is not a status; use one of {', '.join(Status)}")
 
@@ -85,10 +99,37 @@ class FakeStage:
                 raise AssertionError(_described(task))
             return task
 
-        task = until(settled, within, what=f"task {task_id} to be {status}")
+        try:
+            task = until(settled, within, what=f"task {task_id} to be {status}")
+        except WaitTimeout as timeout:
+            raise WaitTimeout(f"{timeout}{self._due_hint(task_id)}") from None
         if task["status"] != status:
             raise AssertionError(f"task {task_id} will not be {status}, because it has ended: {_described(task)}")
         return task
+
+    def cancel(self, task_id: TaskOrId) -> None:
+        """Cancel a task, as `dts cancel` does. A running task ends a moment later, so `wait` for CANCELLED.
+
+        Raises LookupError for an unknown id, and WrongState if the task has succeeded or failed.
+        """
+        __tracebackhide__ = True
+        task_id = id_of(task_id)
+        (answer,) = self._store.cancel([task_id], "test")
+        self._check_answer(answer, task_id, "cancelled", "It has ended already")
+
+    def retry(self, task_id: TaskOrId) -> None:
+        """Let a FAILED or CANCELLED task run again, as `dts retry` does.
+
+        Raises LookupError for an unknown id, and WrongState if the task has another status.
+        """
+        __tracebackhide__ = True
+        task_id = id_of(task_id)
+        if self._world.api.url:
+            # The service also applies the rules of the task's job and workflow.
+            (answer,) = self.client().retry(task_id)
+        else:
+            (answer,) = self._store.retry([task_id], "test")
+        self._check_answer(answer, task_id, "retried", "Only a FAILED or CANCELLED task can be")
 
     def now(self) -> datetime:
         """Return the time of the stage's clock, in UTC. It runs like a real clock, and `advance` moves it."""
@@ -174,6 +215,27 @@ class FakeStage:
         """Return a Python client of the REST API. It is closed when the test ends."""
         return self._opened.enter_context(closing(Client(self.url, token=self.token)))
 
+    def _check_answer(self, answer: Answer, task_id: str, action: str, rule: str) -> None:
+        """Raise an error if the store has refused to change the task."""
+        __tracebackhide__ = True
+        if answer is Answer.NOT_FOUND:
+            raise _no_such_task(task_id)
+        if not answer.done and answer is not Answer.REQUESTED:
+            raise WrongState(f"task {task_id} can't be {action}: {_described(self.task(task_id))}. {rule}")
+
+    def _due_hint(self, task_id: str) -> str:
+        """Return sentences that say when a waiting task is due and how to skip there; '' if it is due already."""
+        # The hash does not have the time of a retry, so ask the queue of delayed tasks.
+        with redis_errors():
+            due_in_ms = self.redis.zscore(self._keys.delayed, task_id)
+        if due_in_ms is None:
+            return ""
+        due = datetime.fromtimestamp(due_in_ms / 1000, UTC)
+        seconds = math.ceil((due - self.now()).total_seconds())
+        if seconds <= 0:
+            return ""
+        return f". The task is due at {due:%F %T} UTC, in {seconds} s. To skip there, call stage.advance({seconds})"
+
     def _fault(self, kind: str, member: str) -> None:
         self._world.fault(kind, self.leader() if member == LEADER else member)
 
@@ -224,6 +286,10 @@ def _as_text(value: object) -> str:
     if isinstance(value, list | tuple | set | frozenset):
         return ",".join(map(str, value))
     return json.dumps(value) if isinstance(value, bool) else str(value)
+
+
+def _no_such_task(task_id: str) -> LookupError:
+    return LookupError(f"this stage has no task {task_id!r}. If you have pushed it yourself, `wait` for it first")
 
 
 def _described(task: Mapping[str, str]) -> str:
