@@ -28,8 +28,14 @@ LINES = 6
 """How many lines of a program's output are shown at most."""
 LONGEST = 300
 """How many characters of such a line are shown at most."""
-_STACK_FRAME = re.compile(r"\s+at \S.*:\d+\)?$")
-"""A line like `    at Socket.emit (node:events:518:28)`."""
+_STACK_FRAME = re.compile(
+    r"""\s+at\ \S.*:\d+\)?$                              # at Socket.emit (node:events:518:28)
+      | \s+at\ [^\s(]+\(.*\)(\ ~?\[.*\])?$               # at a.B.run(Native Method) ~[b.jar:1.0]
+      | \s+\.\.\.\ \d+\ (more|common\ frames\ omitted)$  # ... 12 more
+    """,
+    re.VERBOSE,
+)
+"""A line of a stack trace of Node.js or Java that says only where an error has happened."""
 _LIBRARY_FRAME = re.compile(r'^  File ".*/lib/python3[.\d]*/.*\n(?:    .*\n)*', re.MULTILINE)
 """The lines of a Python traceback about one function of a library."""
 

@@ -9,7 +9,16 @@ from dts_tools.course.check_run import WITHIN, CheckRun
 from dts_tools.course.expectations import Expectation
 from dts_tools.course.redis_proxy import Command
 from dts_tools.course.stage4.providers import kill_api, start_api, writer
-from dts_tools.course.stage4.requests import CREATED, Reply, get, pending, post, post_until_accepted, queued
+from dts_tools.course.stage4.requests import (
+    ANSWERS_WITHIN,
+    CREATED,
+    Reply,
+    get,
+    pending,
+    post,
+    post_until_accepted,
+    queued,
+)
 from dts_tools.course.step import API, SourceRef, Step
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.tasks import JournaledTask
@@ -128,11 +137,20 @@ def _redis_away(trial: CheckRun, task_id: str) -> None:
     reply = post(trial, {"content": f"echo {trial.word()}"})
     if reply.status in CREATED:
         raise CheckFailed("lied", reply.is_one_of([503]), str(reply))
+    _expect_answer(reply)
     trial.expect("away", reply.is_one_of([503]), within=0)
-    trial.expect("unreadable", get(trial, task_id).is_one_of([503]), within=0)
+    reply = get(trial, task_id)
+    _expect_answer(reply)
+    trial.expect("unreadable", reply.is_one_of([503]), within=0)
     cable.bring_back()
     trial.did("# Redis is back")
     trial.expect("back", _accepts_again(trial), within=BACK_WITHIN)
+
+
+def _expect_answer(reply: Reply) -> None:
+    """Raise CheckFailed if the API still waits for Redis."""
+    if reply.timed_out:
+        raise CheckFailed("waits", seconds=f"{ANSWERS_WITHIN:g}")
 
 
 def _accepts_again(trial: CheckRun) -> Expectation:

@@ -33,6 +33,8 @@ class Reply:
 
     status: int
     text: str = ""
+    timed_out: bool = False
+    """Whether the API has kept the request for ANSWERS_WITHIN seconds, without an answer."""
 
     def __str__(self) -> str:
         return f"{self.status} {self.text.strip()[:MOST]}".strip() if self.status else ""
@@ -132,6 +134,8 @@ def _request(trial: CheckRun, method: str, path: str, raw: bytes | None = None, 
         connection.request(method, path, raw, {"Content-Type": "application/json"} if raw is not None else {})
         answer = connection.getresponse()
         reply = Reply(answer.status, answer.read().decode(errors="replace"))
+    except TimeoutError:
+        return Reply(0, timed_out=True)
     except (OSError, HTTPException):
         return Reply(0)
     finally:

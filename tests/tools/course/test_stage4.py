@@ -25,6 +25,7 @@ MISTAKES = [
     ("checks only the start of an id", "4.2", 2, "re.fullmatch", "re.match", "refused"),
     ("answers first", "4.1", 0, "", "", "early"),
     ("accepts without Redis", "4.1", 1, "status, body = 503", "status, body = 201", "lied"),
+    ("waits a minute for Redis", "4.1", 1, "status, body = 503", '__import__("time").sleep(60); _ = 503', "waits"),
     ("blames itself", "4.2", 1, "", "", "blamed"),
     ("ignores what it does not know", "4.2", 2, "task.keys() - RULES.keys()", "()", "refused"),
     ("takes an id twice", "4.2", 2, "if not redis.hsetnx(", "if redis.hsetnx(", "good"),
