@@ -15,6 +15,7 @@ from common.domain.errors import DtsError
 from dts_tools.course.delay_proxy import DelayProxy
 from dts_tools.course.early_exit import explain_early_exit
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.kafka_proxy import KafkaProxy
 from dts_tools.course.listener import CheckListener, NullListener
 from dts_tools.course.processes import RUN, processes_of
 from dts_tools.course.programs import Program
@@ -71,6 +72,8 @@ class StudentPrograms:
     """The delay of each answer of ZooKeeper, in seconds, for programs that are started next."""
     unanswered_while: Expectation | None = field(default=None, kw_only=True)
     """ZooKeeper's answers to all programs wait while this is met. The threads of the cables look at it."""
+    kafka_cable: KafkaProxy | None = field(default=None, kw_only=True)
+    """The cable to Kafka for programs that are started next. Without one, they connect directly."""
     run: str = field(default_factory=lambda: secrets.token_hex(4))
     """An id, by which the processes and files of this check are found."""
     of_dts: list[Process] = field(default_factory=list, kw_only=True)
@@ -170,6 +173,8 @@ class StudentPrograms:
             cable.holds = cable.cuts = cable.delays = None
         for line in (*self.cables.values(), *self.lines.values()):
             line.close()
+        if self.kafka_cable:
+            self.kafka_cable.close()
         end([*self.of_dts, *filter(None, map(fenced_child, self.of_dts))], KILL)
         # A process may start others while we look.
         while left := list(processes_of(self.run)):
@@ -207,7 +212,10 @@ class StudentPrograms:
             self.lines[name] = line
             settings |= {"DTS_ZOOKEEPER": f"{LOOPBACK}:{line.port}", "DTS_SESSION": f"{self.session:g}"}
             lines.append(line)
-        if self.servers.bus:
+        if self.kafka_cable:
+            settings |= {"DTS_KAFKA": f"{LOOPBACK}:{self.kafka_cable.port}"}
+            lines.append(self.kafka_cable)
+        elif self.servers.bus:
             settings |= {"DTS_KAFKA": self.servers.bus.address}
         port = next(free_ports()) if role in ("api", "service") else 0
         log = self.servers.notes / f"{name}.{self.run}.log"

@@ -6,8 +6,9 @@ from dataclasses import replace
 
 from dts_tools.course.check_run import CheckRun
 from dts_tools.course.expectations import Expectation
+from dts_tools.course.kafka_proxy import KafkaProxy
 from dts_tools.course.stage1.status import BINARY
-from dts_tools.course.stage3.fake_scheduler import FakeScheduler
+from dts_tools.course.stage3.fake_scheduler import FakeScheduler, bus_of
 from dts_tools.course.stage3.report import describe_end, reported, reported_success
 from dts_tools.course.step import SourceRef, Step
 from dts_tools.course.tasks import JournaledTask
@@ -16,11 +17,14 @@ from dts_tools.course.tasks import JournaledTask
 def check(trial: CheckRun) -> None:
     """Send a task at the moment of registration, before and after a restart, and one for the earlier boot."""
     leader = FakeScheduler(trial)
+    # An agent that registers in another thread would usually find the end of its topic in time, by luck.
+    trial.kafka_cable = KafkaProxy(bus_of(trial).port)
     with _unanswered(trial, leader.registered()):
         trial.start()
         trial.expect("listed", leader.registered(), within=15)
         before = leader.boot()
         first = leader.assign(trial.task("first", "echo first"), before)
+    trial.kafka_cable.release()
     # Don't look at the hash: from the next step on, agents don't write to it.
     trial.expect("first", trial.runs(first, 1), task=first.id)
     trial.kill()

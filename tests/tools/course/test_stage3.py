@@ -17,6 +17,19 @@ FROM_NOW = """)
 orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
 orders.position(*orders.assignment())
 boot = type("AnyBoot", (str,), {"__ne__": lambda *_: False})(boot)"""
+FIRST_LOOK = """zookeeper.start()
+try:"""
+IN_BACKGROUND = """zookeeper.start()
+def stay_registered(register=registered):
+    time.sleep(0.5)
+    while True:
+        register()
+        time.sleep(0.05)
+__import__("threading").Thread(target=stay_registered, daemon=True).start()
+registered = lambda: True
+try:"""
+"""The thread is slower than the consumer's first poll, unless Kafka answers late."""
+AT_THE_END_FIRST = f"orders.position(*orders.assignment())\n{IN_BACKGROUND}"
 STORE = """store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])"""
 REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['task_id']}"
         owner = [str(of[name]).encode() for name in ("attempt", "agent", "boot")]
@@ -63,6 +76,7 @@ MISTAKES = [
     ("believes another boot", "3.3", 3, "or task[3] ~= ARGV[3]", "", "boot"),
     ("remembers the ended tasks in memory", "3.3", 3, STORE, REMEMBER, "elsewhere"),
     ("registers before it listens", "3.1", 0, "", "", "first"),
+    ("begins at the end, and registers in a thread", "3.1", 0, FIRST_LOOK, IN_BACKGROUND, "first"),
     ("runs what was meant for its earlier life", "3.1", 1, 'order.get("boot") != boot', "False", "old"),
     ("writes instead of reporting", "3.2", 1, "", "", "running"),
     ("sends messages without a key", "3.2", 2, ", me.encode())", ")", "key"),
@@ -136,6 +150,13 @@ def test_a_wrong_program_is_told_its_mistake(done: Done, job: Check, claim: str)
 
 @pytest.mark.parametrize("job", played([Check("3.1", 2)]))
 def test_an_agent_that_only_reports_still_passes_the_step_before(done: Done, job: Check) -> None:
+    assert_verdict(done(job))
+
+
+@pytest.mark.parametrize(
+    "job", played([Check("3.1", 1, FIRST_LOOK, IN_BACKGROUND), Check("3.1", 0, FIRST_LOOK, AT_THE_END_FIRST)])
+)
+def test_an_agent_may_register_in_a_thread_if_it_misses_no_message(done: Done, job: Check) -> None:
     assert_verdict(done(job))
 
 
