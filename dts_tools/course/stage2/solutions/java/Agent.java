@@ -29,8 +29,9 @@ public class Agent {
             """;
 
     static CuratorFramework zookeeper;
-    // Other threads use these three as well.
+    // Other threads use these as well.
     static volatile Process command;
+    static volatile boolean connected;
     static volatile boolean gaveUp;
     static volatile boolean stopping;
 
@@ -44,7 +45,8 @@ public class Agent {
                 System.getenv("DTS_ZOOKEEPER"), sessionMs, sessionMs, new RetryOneTime(100));
         // Step 2.7: give up as soon as ZooKeeper does not answer. Nobody can tell us that others have taken over.
         zookeeper.getConnectionStateListenable().addListener((client, state) -> {
-            if (!state.isConnected()) {
+            connected = state.isConnected();
+            if (!connected) {
                 giveUp();
             }
         });
@@ -71,8 +73,10 @@ public class Agent {
         // Bytes, not a String: LREM would not find a message that is not UTF-8 after it was decoded.
         byte[] inHand = ("queue:agent:" + ME).getBytes(UTF_8);
         while (!stopping) {
+            boolean registered = register();
+            // Only after register(), which may have waited until an interruption was over.
             gaveUp = false;
-            byte[] message = register() ? redis.lindex(inHand, -1) : null;
+            byte[] message = registered && connected && !stopping ? redis.lindex(inHand, -1) : null;
             if (message == null) {
                 Thread.sleep(50);
             } else if (handle(redis, new String(message, UTF_8))) {
@@ -163,7 +167,8 @@ public class Agent {
             return;
         }
         try {
-            new ProcessBuilder("sh", "-c", "kill -9 -" + running.pid()).start().waitFor();
+            // The process itself too: right after its start, it has no group of its own yet.
+            new ProcessBuilder("sh", "-c", "kill -9 " + running.pid() + " -" + running.pid()).start().waitFor();
         } catch (IOException | InterruptedException error) {
             running.destroyForcibly();
         }
