@@ -1,6 +1,5 @@
 """StudentResult: what `dts learn report` has found in one folder."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -11,16 +10,14 @@ class StudentResult:
 
     folder: Path
     passed: list[str] = field(default_factory=list)
+    """The steps that a program of the student has just passed."""
     mistake: str = ""
-    """The first mistake, or '' if there is none so far."""
+    """The first mistake, or '' if there is none."""
     at_end: bool = False
-    """Whether the first step that is not solved was found. Later stages are only checked if the student began them."""
+    """Whether a step that is not solved was found."""
     recorded: list[str] = field(default_factory=list)
-    """The passed steps that were not run again, and count because the folder's .learn.json lists them."""
+    """Always empty, because no step counts without a check. It is kept for programs that read it."""
     error: str = ""
     """Why the check broke off. Then the student has no points, not 0."""
-
-    def credit(self, steps: Sequence[str]) -> None:
-        """Count steps as passed without a check."""
-        self.passed += steps
-        self.recorded += steps
+    not_checked: list[str] = field(default_factory=list)
+    """The steps that only the folder's .learn.json lists: their programs were not kept. They give no points."""

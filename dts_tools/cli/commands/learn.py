@@ -56,6 +56,12 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
     default=None,
     help="report: require a sandbox, or use none.  [default: use one if possible]",
 )
+@click.option(
+    "--jobs",
+    type=click.IntRange(1),
+    metavar="N",
+    help="report: check so many folders at once.  [default: two for each core, at most 8]",
+)
 @click.option("--lang", type=click.Choice(LANGUAGES), help="The language of the texts.  [default: from $LANG]")
 @click.pass_context
 def learn(
@@ -69,13 +75,14 @@ def learn(
     as_csv: bool,
     stages: tuple[int, ...],
     sandbox: bool | None,
+    jobs: int | None,
 ) -> None:
     """Write an agent and a scheduler yourself, in any language. dts starts your programs, breaks things on purpose, and
     says what went wrong.
 
     Without STEP it checks your next open step, from the stage that you last started or checked. The programs belong
     into the current folder; its learn.toml says how to start them. Their servers are private ones, of which nothing is
-    left afterwards.
+    left afterwards. Programs that pass are copied to passed/stage-N, from which `report` runs them.
 
     \b
     Examples:
@@ -99,5 +106,6 @@ def learn(
     from dts_tools.demo.engine.texts import language_of
 
     with translating_errors(start_failed=ExitCode.UNREACHABLE):
-        code = run(LearnOptions(what, mode or "", lang or language_of(), stay, seed, as_json, as_csv, stages, sandbox))
+        language = lang or language_of()
+        code = run(LearnOptions(what, mode or "", language, stay, seed, as_json, as_csv, stages, sandbox, jobs))
     ctx.exit(code)

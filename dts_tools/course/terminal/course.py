@@ -9,6 +9,7 @@ from itertools import groupby
 from rich.console import Console
 from rich.text import Text
 
+from dts_tools.course.copies import Snapshot, snapshot_of
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
@@ -131,9 +132,12 @@ class CourseSession:
         return lesson.servers_for(self.folder.commands())
 
     def _check(self, steps: Iterable[Lesson], *, again: bool) -> ExitCode:
-        """Check steps up to the first mistake, all on the same servers."""
+        """Check steps up to the first mistake, all on the same servers. Keep a copy of programs that pass."""
         with ExitStack() as running:
+            snapshot = running.enter_context(snapshot_of(self.folder))
             servers: Servers | None = None
+            proven: list[Lesson] = []
+            has_reported_copy = False
             for lesson in steps:
                 page = StepPage(self.console, lesson, self.language)
                 page.title()
@@ -146,11 +150,26 @@ class CourseSession:
                             page.offer_solution()
                         return ExitCode.FAILED
                     first_time = str(lesson) not in self.folder.passed()
-                    if again and first_time and not self._still_pass(lesson, servers):
+                    earlier = self._passed_before(lesson) if again and first_time else []
+                    if not self._still_pass(earlier, servers):
                         return ExitCode.FAILED
+                proven += [*earlier, lesson]
+                remark = self._keep(snapshot, proven) if lesson.step.roles else None
                 self.folder.note(lesson, passed=True)
                 page.passed(self.folder.passed())
+                if remark and not has_reported_copy:
+                    has_reported_copy = True
+                    self.console.print(remark, soft_wrap=True)
         return ExitCode.OK
+
+    def _keep(self, snapshot: Snapshot, proven: Sequence[Lesson]) -> Text | None:
+        """Keep a copy of the programs that have just passed these steps. Returns a line for the student, if any."""
+        texts = proven[0].texts(self.language)
+        try:
+            copy = snapshot.keep(proven[0].stage, list(map(str, proven)))
+        except BadFolder as error:
+            return Text(texts("copy.failed", why=error.translated(self.language)), style="yellow")
+        return Text(texts("copy.kept", folder=copy.relative_to(self.folder.path)), style="dim") if copy else None
 
     def _busy(self, lesson: Lesson) -> "AbstractContextManager[object]":
         """Show on a terminal that a check is running."""
@@ -190,15 +209,18 @@ class CourseSession:
             show=page.wrong if page else None,
         )
 
-    def _still_pass(self, lesson: Lesson, servers: Servers) -> bool:
-        """Check the passed steps before this one again, because a change for one step may break another."""
+    def _passed_before(self, lesson: Lesson) -> Sequence[Lesson]:
+        """Return the passed steps of the stage before this one, as far as they can be checked here."""
         there, passed = self.folder.commands().keys(), self.folder.passed()
         earlier = [other for other in lessons(lesson.stage) if other.number < lesson.number and str(other) in passed]
-        earlier = [other for other in earlier if other.runs_here and other.step.roles and other.step.roles <= there]
+        return [other for other in earlier if other.runs_here and other.step.roles and other.step.roles <= there]
+
+    def _still_pass(self, earlier: Sequence[Lesson], servers: Servers) -> bool:
+        """Check passed steps again, because a change for one step may break another."""
         if not earlier:
             return True
         self.console.print()
-        self.console.print(Text(lesson.texts(self.language)("step.again"), style="dim"))
+        self.console.print(Text(earlier[0].texts(self.language)("step.again"), style="dim"))
         for other in earlier:
             verdict = self._verdict(other, servers)
             if verdict.wrong:

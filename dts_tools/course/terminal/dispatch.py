@@ -15,6 +15,7 @@ from dts_tools.course import java
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult
+from dts_tools.course.program_files import COPIES
 from dts_tools.course.servers import Servers
 from dts_tools.course.stage5.broken import NoPendingQuestion
 from dts_tools.course.starters import begin, languages
@@ -30,7 +31,7 @@ from dts_tools.lab.until import until
 from dts_tools.output.console import page_console, print_json
 from dts_tools.output.exit_codes import ExitCode
 
-PASSED_OVER = ("__pycache__", "node_modules", "target")
+PASSED_OVER = ("__pycache__", "node_modules", "target", COPIES)
 """Folders that are ignored when looking for changed files."""
 
 
@@ -47,14 +48,17 @@ class LearnOptions:
     as_csv: bool = False
     stages: Sequence[int] = ()
     sandbox: bool | None = None
+    jobs: int | None = None
 
 
 def run(wanted: LearnOptions) -> ExitCode:
     """Run the command. Raises UsageError, NoSuchStep, BadFolder, or LabError if servers can't be started."""
     word, *more = wanted.what or [""]
     texts = load("dts_tools.course", wanted.language)
-    if word != "report" and (wanted.as_csv or wanted.stages or wanted.sandbox is not None):
-        raise click.UsageError("--stage, --csv, --sandbox and --no-sandbox are options of `dts learn report DIR...`")
+    if word != "report" and (wanted.as_csv or wanted.stages or wanted.jobs or wanted.sandbox is not None):
+        raise click.UsageError(
+            "--stage, --csv, --jobs, --sandbox and --no-sandbox are options of `dts learn report DIR...`"
+        )
     if word == "start":
         return _start(more, texts, wanted)
     if word == "report":
@@ -100,6 +104,7 @@ def _report(folders: Sequence[Path], wanted: LearnOptions) -> ExitCode:
         as_csv=wanted.as_csv,
         stages=wanted.stages,
         sandbox=wanted.sandbox,
+        jobs=wanted.jobs,
     )
 
 

@@ -3,27 +3,34 @@
 import csv
 import io
 import re
-from collections.abc import Iterable, Mapping, Sequence
+import shutil
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 import click
+from rich.cells import cell_len, set_cell_size
 
 from dts_tools.course.course import lessons
 from dts_tools.course.student_result import StudentResult
 from dts_tools.demo.engine.texts import Texts
-from dts_tools.output.console import one_line, print_table
+from dts_tools.output.console import colour_wanted, on_terminal, one_line, print_table
 
 # In some countries, a spreadsheet begins a new cell at each semicolon.
 _FORMULA = re.compile(r'(^|;)(?=[\s"]*[-+=@－＋＝＠])')
 _MONTH = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
 _VALUE = re.compile(rf"\W*\d|(true|false)$|({_MONTH})[a-z]*\W*\d", re.IGNORECASE)
+_SHORTEST_REMARK = 24
 
 
 class PointsTable:
-    """Counts the steps of these stages."""
+    """Counts the steps of these stages. It prints one row at a time, so it needs the folders' names in advance."""
 
-    def __init__(self, stages: Sequence[int], texts: Texts) -> None:
+    def __init__(self, stages: Sequence[int], texts: Texts, folders: Sequence[Path]) -> None:
         self._steps = {str(stage): set(map(str, lessons(stage))) for stage in stages}
         self._possible, self._texts = sum(map(len, self._steps.values())), texts
+        self._headings = [texts(f"report.{name}").upper() for name in ("folder", "points", "first", "not_checked")]
+        self._widest_name = max(cell_len(one_line(str(name))) for name in (self._headings[0], *folders))
 
     def record(self, student: StudentResult) -> Mapping[str, object]:
         """Return a result as JSON."""
@@ -36,26 +43,37 @@ class PointsTable:
             "stages": None if student.error else self._points(student),
             "recorded": student.recorded,
             "error": student.error or None,
+            "notChecked": student.not_checked,
         }
 
-    def print_table(self, students: Sequence[StudentResult]) -> None:
-        """Print a row for each student."""
-        columns = [self._texts(f"report.{name}") for name in ("folder", "points", "first", "recorded")]
-        rows = []
-        for student in students:
-            points = "" if student.error else f"{self._total(student)}/{self._possible}"
-            rows.append((str(student.folder), points, self._remark(student), str(len(student.recorded))))
-        print_table(columns, rows, elastic=[self._texts("report.first")])
+    def print_headings(self, *, as_csv: bool) -> None:
+        """Print the headings. Those of CSV are the same in all languages, and a table has none in a pipe."""
+        if as_csv:
+            stages = [f"stage {stage}" for stage in self._steps]
+            # Excel reads UTF-8 only after a byte order mark.
+            _print_csv(["folder", "points", "possible", *stages, "recorded", "mistake", "not checked"], "utf-8-sig")
+        elif on_terminal():
+            click.echo(click.style(self._aligned(*self._headings), bold=True), color=colour_wanted(sys.stdout))
 
-    def print_csv(self, students: Sequence[StudentResult]) -> None:
-        """Print headings, which are the same in all languages, and a row for each student."""
-        stages = [f"stage {stage}" for stage in self._steps]
-        rows: list[Sequence[str | int]] = [["folder", "points", "possible", *stages, "recorded", "mistake"]]
-        for student in students:
+    def print_row(self, student: StudentResult, *, as_csv: bool) -> None:
+        """Print the row of a student."""
+        if as_csv:
             numbers = [self._total(student), self._possible, *self._points(student).values(), len(student.recorded)]
             cells: Sequence[str | int] = [""] * len(numbers) if student.error else numbers
-            rows.append([_as_name(str(student.folder)), *cells, self._remark(student)])
-        _print_rows(rows)
+            _print_csv([_as_name(str(student.folder)), *cells, self._remark(student), len(student.not_checked)])
+            return
+        points = "" if student.error else f"{self._total(student)}/{self._possible}"
+        row = (str(student.folder), points, self._remark(student), str(len(student.not_checked)))
+        if on_terminal():
+            click.echo(self._aligned(*map(one_line, row)))
+        else:
+            print_table(self._headings, [row])
+
+    def _aligned(self, folder: str, points: str, remark: str, not_checked: str) -> str:
+        widths = (self._widest_name, max(cell_len(self._headings[1]), len("30/30")), cell_len(self._headings[3]))
+        start = "".join(f"{cell}  " for cell in map(set_cell_size, (folder, points, not_checked), widths))
+        space = max(shutil.get_terminal_size().columns - cell_len(start), _SHORTEST_REMARK)
+        return start + (remark if cell_len(remark) <= space else set_cell_size(remark, space - 1) + "…")
 
     def _points(self, student: StudentResult) -> Mapping[str, int]:
         return {stage: len(steps.intersection(student.passed)) for stage, steps in self._steps.items()}
@@ -73,11 +91,10 @@ def _as_name(text: str) -> str:
     return f"'{text}" if _VALUE.match(text) else text
 
 
-def _print_rows(rows: Iterable[Sequence[str | int]]) -> None:
-    """Print CSV. A text that a spreadsheet would run as a formula gets an apostrophe."""
+def _print_csv(row: Sequence[str | int], encoding: str = "utf-8") -> None:
+    """Print a row of CSV. A text that a spreadsheet would run as a formula gets an apostrophe."""
     text = io.StringIO()
-    csv.writer(text, quoting=csv.QUOTE_NONNUMERIC).writerows(
-        [_FORMULA.sub(r"\1'", one_line(cell)) if isinstance(cell, str) else cell for cell in row] for row in rows
+    csv.writer(text, quoting=csv.QUOTE_NONNUMERIC).writerow(
+        [_FORMULA.sub(r"\1'", one_line(cell)) if isinstance(cell, str) else cell for cell in row]
     )
-    # Excel reads UTF-8 only after a byte order mark.
-    click.echo(text.getvalue().encode("utf-8-sig", errors="backslashreplace"), nl=False)
+    click.echo(text.getvalue().encode(encoding, errors="backslashreplace"), nl=False)

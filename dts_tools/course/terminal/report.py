@@ -1,25 +1,29 @@
 """`dts learn report`: checks the folders of many students again."""
 
+import shutil
+import sys
+import threading
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from pathlib import Path
 
 import click
+from rich.cells import set_cell_size
 
 from common.executors.spawn import NoSandbox
-from dts_tools.course.course import STAGES, Lesson, lessons
-from dts_tools.course.folder import BadFolder, NoFolder, StudentFolder
-from dts_tools.course.grading import StepResult, check
+from dts_tools.course.class_report.schedule import check_class, default_jobs
+from dts_tools.course.class_report.stage_run import StageRun
+from dts_tools.course.class_report.submission import MAC_METADATA, Submission
+from dts_tools.course.class_report.workers import Workers
+from dts_tools.course.course import STAGES
+from dts_tools.course.grading import StepResult
 from dts_tools.course.sandboxed import SandboxedChecks
-from dts_tools.course.servers import Servers, private_servers
 from dts_tools.course.student_result import StudentResult
 from dts_tools.course.terminal.page import headline
 from dts_tools.course.terminal.points import PointsTable
-from dts_tools.demo.engine.texts import load
-from dts_tools.output.console import print_json, print_note
+from dts_tools.demo.engine.texts import Texts, load
+from dts_tools.output.console import colour_wanted, one_line, print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
-
-SEED = 1
-"""All students get the same random values."""
 
 
 def report(
@@ -30,99 +34,85 @@ def report(
     as_csv: bool = False,
     stages: Sequence[int] = (),
     sandbox: bool | None = None,
+    jobs: int | None = None,
 ) -> ExitCode:
-    """Check all folders, and print their points. Without `sandbox`, use one if the machine can make it."""
-    texts, stages = load("dts_tools.course", language), sorted(set(stages))
-    checks = None
+    """Check `jobs` folders at once, and print their points. Without `sandbox`, use one if the machine can make it."""
+    texts = load("dts_tools.course", language)
+    stages = sorted(set(stages)) or STAGES
+    checks = None if sandbox is False else _sandbox(folders, texts, required=bool(sandbox))
+    submissions = [Submission(folder, stages, language) for folder in folders if folder.name != MAC_METADATA]
+    points = PointsTable(stages, texts, [submission.folder for submission in submissions])
+    progress = _Progress(len(submissions), texts)
+    results: dict[Submission, StudentResult] = {}
+    if not as_json:
+        points.print_headings(as_csv=as_csv)
     try:
-        checks = None if sandbox is False else SandboxedChecks(folders)
-    except NoSandbox as error:
-        if sandbox:
-            raise click.UsageError(f"--sandbox: {error}") from error
-        print_note(texts("report.unsafe", why=error))
-    if checks:
-        found = [_check_inside(checks, folder, stages, language) for folder in folders]
-    else:
-        found = check_folders(folders, stages, language)
-    points = PointsTable(stages or STAGES, texts)
-    if as_json:
-        print_json({"students": [points.record(student) for student in found], "sandbox": bool(checks)})
-    elif as_csv:
-        points.print_csv(found)
-    else:
-        points.print_table(found)
-    if any(student.error for student in found):
+        workers = Workers(checks, language)
+        with closing(check_class(submissions, workers, jobs or default_jobs(), progress.begins)) as finished:
+            for submission in finished:
+                results[submission] = submission.result()
+                with progress.lock:
+                    progress.done += 1
+                    progress.clear()
+                    if not as_json:
+                        points.print_row(results[submission], as_csv=as_csv)
+                    progress.redraw()
+    finally:
+        progress.clear()
+        left = [str(submission.folder) for submission in submissions if submission not in results]
+        if as_json:
+            students = [points.record(results[submission]) for submission in submissions if submission in results]
+            print_json({"students": students, "sandbox": bool(checks), "remaining": left})
+        if left:
+            print_note(texts("report.remaining", folders=" ".join(left)))
+    if any(student.not_checked for student in results.values()):
+        print_note(texts("report.claimed"))
+    if any(student.error for student in results.values()):
         print_note(texts("report.incomplete"))
         return ExitCode.UNREACHABLE
     return ExitCode.OK
 
 
-def _check_inside(checks: SandboxedChecks, folder: Path, stages: Sequence[int], language: str) -> StudentResult:
+def _sandbox(folders: Sequence[Path], texts: Texts, *, required: bool) -> SandboxedChecks | None:
     try:
-        StudentFolder(folder).commands()
-    except (NoFolder, BadFolder) as error:
-        return StudentResult(folder, mistake=str(error))
-    print_note(f"{folder} …")
-    return checks.check(folder, stages, language)
+        return SandboxedChecks(folders)
+    except NoSandbox as error:
+        if required:
+            raise click.UsageError(f"--sandbox: {error}") from error
+        print_note(texts("report.unsafe", why=error))
+        return None
 
 
-def check_folders(folders: Sequence[Path], stages: Sequence[int], language: str) -> list[StudentResult]:
-    """Internal. Check each stage up to its first mistake. Without `stages`, check those that a student has reached."""
-    found = [StudentResult(path) for path in folders]
-    for stage in stages or STAGES:
-        steps = [lesson for lesson in lessons(stage) if not lesson.step.answer]
-        able = [student for student in found if _can_be_checked(student, steps, chosen=bool(stages))]
-        if able:
-            roles = {role for student in able for role in StudentFolder(student.folder).commands()}
-            with private_servers(steps[0].servers_for(roles)) as servers:
-                for student in able:
-                    print_note(f"{student.folder} …")
-                    _check_stage(student, steps, servers, language)
-        for student in found:
-            student.credit(_recorded_as_passed(student, [lesson for lesson in lessons(stage) if lesson.step.answer]))
-    return found
+class _Progress:
+    """Shows the latest run on stderr: in one line below the rows on a terminal, otherwise in a line for each run."""
 
+    def __init__(self, total: int, texts: Texts) -> None:
+        self.lock = threading.Lock()
+        self.done = 0
+        self._total = total
+        self._texts = texts
+        self._latest = ""
+        self._in_place = colour_wanted(sys.stderr)
 
-def _can_be_checked(one: StudentResult, steps: Sequence[Lesson], *, chosen: bool) -> bool:
-    """Return whether a student has programs for these steps of a stage.
+    def begins(self, run: StageRun, again: bool) -> None:
+        with self.lock:
+            text = "report.again" if again else "report.checking"
+            self._latest = self._texts(text, folder=run.folder / run.programs, stage=run.stage)
+            if not self._in_place:
+                print_note(self._line())
+            self.redraw()
 
-    Those of an earlier stage may have been changed for a later one. Then its steps count as noted in the folder.
-    """
-    try:
-        there = StudentFolder(one.folder).commands().keys()
-    except (NoFolder, BadFolder) as error:
-        one.mistake, one.at_end = str(error), True
-        return False
-    roles = {role for lesson in steps for role in lesson.step.roles}
-    later = [lesson for lesson in lessons() if lesson.stage > steps[0].stage and lesson.step.roles & roles]
-    if _recorded_as_passed(one, later):
-        one.credit(_recorded_as_passed(one, steps))
-        return False
-    return steps[0].step.roles <= there and bool(chosen or not one.at_end or _recorded_as_passed(one, steps))
+    def redraw(self) -> None:
+        if self._in_place:
+            line = set_cell_size(self._line(), shutil.get_terminal_size().columns - 1).rstrip()
+            click.echo(f"\r\x1b[K{line}", err=True, nl=False)
 
+    def clear(self) -> None:
+        if self._in_place:
+            click.echo("\r\x1b[K", err=True, nl=False)
 
-def _recorded_as_passed(one: StudentResult, steps: Sequence[Lesson]) -> Sequence[str]:
-    """Return those of these steps that the student has passed, according to the folder."""
-    passed = StudentFolder(one.folder).passed()
-    return [str(lesson) for lesson in steps if str(lesson) in passed]
-
-
-def _check_stage(one: StudentResult, steps: Sequence[Lesson], servers: Servers, language: str) -> None:
-    """Check the steps of a stage up to the first mistake, or the first without a program."""
-    commands = StudentFolder(one.folder).commands()
-    # A student who is moving code into the service may have no working API right now.
-    moving = "service" in commands and any("service" in lesson.step.roles for lesson in steps)
-    for lesson in steps:
-        if moving and "service" not in lesson.step.roles and _recorded_as_passed(one, [lesson]):
-            one.credit([str(lesson)])
-            continue
-        verdict = check(lesson, servers, commands, one.folder, SEED) if lesson.step.roles <= commands.keys() else None
-        if verdict is None or verdict.wrong:
-            one.at_end = True
-            if verdict and not one.mistake:
-                one.mistake = f"{lesson}: {headline(verdict, lesson.texts(language))}"
-            return
-        one.passed.append(str(lesson))
+    def _line(self) -> str:
+        return one_line(f"[{self.done}/{self._total}] {self._latest}")
 
 
 def record(verdict: StepResult, language: str) -> Mapping[str, object]:

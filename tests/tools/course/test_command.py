@@ -13,6 +13,7 @@ from dts_tools.course.stage5.broken import OPEN
 from dts_tools.lab.home import Home
 from dts_tools.lab.processes import command_line_of
 from dts_tools.lab.until import until
+from tests.tools.course.folders import keep
 from tests.tools.demo.terminal.conftest import Dts, place
 from tests.tools.demo.terminal.screen import Screen
 
@@ -153,13 +154,15 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
     assert (bo["passed"], "learn.toml" in bo["mistake"]) == ([], True)
 
 
-@pytest.mark.needs("bwrap", "user namespaces")
-@pytest.mark.timed
 def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_before(dts: Dts) -> None:
+    _solve(2)
+    assert "A copy of your programs is in passed/stage-1." in dts("learn").stdout
+    assert "1.2 is done." in dts("learn").stdout
+    _solve(1)
+    assert "A copy" not in dts("learn", "1.1").stdout
     _solve(1, stage=2)
-    Path(".learn.json").write_text('{"passed": ["1.1", "1.2", "2.1"]}')
-    (found,) = json.loads(dts("learn", "report", "--json").stdout)["students"]
-    assert (found["passed"], found["mistake"]) == (["1.1", "1.2", "2.1"], None)
+    (found,) = json.loads(dts("learn", "report", "--stage=1", "--json").stdout)["students"]
+    assert found["passed"] == ["1.1", "1.2"]
 
 
 @pytest.mark.timed
@@ -167,11 +170,11 @@ def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, bi
     binary_of("real")
     dts("learn", "4.4", "--save")
     os.chdir("solution-4.4")
+    keep(Path(), 4, 4)
     dts("learn", "start", "4.5")
-    Path(".learn.json").write_text('{"passed": ["4.1", "4.2", "4.3", "4.4"]}')
+    Path("api.py").write_text("import a_client_that_is_not_written_yet")
     (found,) = json.loads(dts("learn", "report", "--json").stdout)["students"]
     assert found["passed"] == ["4.1", "4.2", "4.3", "4.4"]
-    assert found["mistake"].startswith("4.5: Your API has sent commands to Redis.")
 
 
 def test_a_step_without_a_program_still_shows_its_task(dts: Dts) -> None:

@@ -2,16 +2,27 @@
 
 import csv
 import json
+import shutil
+import signal
 import socket
+from collections.abc import Callable
 from pathlib import Path
 
+import psutil
 import pytest
 from click.testing import CliRunner
 
 from dts_tools.cli.commands.learn import learn
+from dts_tools.course.course import lesson, lessons, solutions_of
+from dts_tools.lab.processes import command_line_of, find
+from dts_tools.lab.until import until
+from tests.tools.course.folders import keep, write_solution
+from tests.tools.demo.terminal.conftest import place
 
 pytestmark = pytest.mark.long
 
+NEEDS_SANDBOX = pytest.mark.needs("bwrap", "user namespaces")
+ENDED = "1.1: agent-1 ended right after its start. It has to keep running and wait for work."
 LOOKS_AROUND = """
 import os, socket
 open("built", "w").close()
@@ -45,8 +56,8 @@ def _rows(text: str) -> list[list[str]]:
 def test_only_the_chosen_stages_give_points() -> None:
     _student("ann", passed=("1.1", "1.2", "2.1", "5.1"))
     assert _rows(_report("ann", "--stage=5", "--stage=1", "--stage=1", "--csv", "--no-sandbox")[1]) == [
-        ["folder", "points", "possible", "stage 1", "stage 5", "recorded", "mistake"],
-        ["ann", "3", "11", "2", "1", "3", ""],
+        ["folder", "points", "possible", "stage 1", "stage 5", "recorded", "mistake", "not checked"],
+        ["ann", "0", "11", "0", "0", "0", ENDED, "3"],
     ]
 
 
@@ -56,7 +67,9 @@ def test_names_stay_text_in_a_spreadsheet() -> None:
     assert [row[0] for row in rows[1:]] == [*(f"'{name}" for name in changed), *kept, "a;'=1", "a\\n=1"]
 
 
-@pytest.mark.parametrize("words", ["report --stage 6", "report --csv --json", "report 2", "1.1 --sandbox"])
+@pytest.mark.parametrize(
+    "words", ["report --stage 6", "report --csv --json", "report 2", "1.1 --sandbox", "1 --jobs 2"]
+)
 def test_options_that_do_not_fit_are_refused(words: str) -> None:
     assert CliRunner().invoke(learn, words).exit_code == 2
 
@@ -69,7 +82,7 @@ def test_a_missing_sandbox_is_a_warning_unless_it_is_required(monkeypatch: pytes
     assert (code, printed, "apt install bubblewrap" in notes) == (2, "", True)
 
 
-@pytest.mark.needs("bwrap", "user namespaces")
+@NEEDS_SANDBOX
 def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyPatch) -> None:
     ann, bo = _student("ann", "python agent.py"), Path("bo").absolute()
     bo.mkdir()
@@ -86,11 +99,66 @@ def test_a_program_reaches_only_a_copy_of_its_folder(monkeypatch: pytest.MonkeyP
         assert "1.1: agent-1 ended with an error" in _report("ann", "--no-sandbox")[1]
 
 
-@pytest.mark.needs("bwrap", "user namespaces")
+@NEEDS_SANDBOX
 def test_a_check_that_breaks_off_gives_no_points_and_the_others_go_on() -> None:
     _student("ann", "kill -9 $PPID")
     _student("bo", passed=("1.1", "2.1"))
     code, printed, _ = _report("ann", "bo", "--stage=1", "--csv", "--sandbox")
-    _, ann, bo = _rows(printed)
-    assert (code, ann[1], bo[1]) == (5, "", "1")
-    assert ann[-1].startswith("not checked: exit code 137")
+    ann, bo = sorted(_rows(printed)[1:])
+    assert (code, ann[1], bo[1]) == (5, "", "0")
+    assert ann[-2].startswith("not checked: exit code 137")
+
+
+@pytest.mark.parametrize("sandbox", ["--no-sandbox", pytest.param("--sandbox", marks=NEEDS_SANDBOX)])
+def test_a_nested_folder_without_executable_bits_runs_from_its_copy(sandbox: str) -> None:
+    Path("ann/__MACOSX/work").mkdir(parents=True)
+    Path("ann/__MACOSX/learn.toml").touch()
+    work = _student("ann/work", "./agent.py")
+    (work / "agent.py").write_text(f"#!/usr/bin/env python\n{solutions_of(1, 1)['agent'].read_text()}")
+    keep(work, 1, 1)
+    (work / "learn.toml").write_text("agent = ")
+    (found,) = json.loads(_report("ann", "--stage=1", "--json", sandbox)[1])["students"]
+    assert (found["folder"], found["passed"]) == ("ann", ["1.1"])
+
+
+def test_a_failure_beside_other_checks_counts_only_if_it_repeats_alone(tmp_path: Path) -> None:
+    first_time = f"mkdir {tmp_path}/busy && exec sleep 99"
+    ann = _student("ann", f"{first_time}; exec python agent.py")
+    (ann / "agent.py").write_text(solutions_of(1, 1)["agent"].read_text())
+    _student("bo")
+    _, printed, notes = _report("ann", "bo", "--stage=1", "--csv", "--no-sandbox", "--jobs=2")
+    assert [row[:2] for row in _rows(printed)[1:]] == [["bo", "0"], ["ann", "1"]]
+    assert [line for line in notes.splitlines() if "again" in line] == ["[1/2] ann: stage 1 again, alone …"]
+
+
+@pytest.mark.parametrize("sandbox", ["--no-sandbox", pytest.param("--sandbox", marks=NEEDS_SANDBOX)])
+def test_ctrl_c_prints_what_is_known_and_leaves_nothing(sandbox: str, tmp_path: Path) -> None:
+    _student("ann")
+    _student("bo", "exec sleep 987")
+    with place(tmp_path) as dts:
+        running = dts.start("learn", "report", "ann", "bo", "--stage=1", "--jobs=1", "--json", sandbox)
+        below = psutil.Process(running.pid).children
+        until(lambda: any("987" in command_line_of(child.pid) for child in below(recursive=True)), 60)
+        started = below(recursive=True)
+        running.send_signal(signal.SIGINT)
+        found = json.loads(running.communicate(timeout=60)[0])
+        assert (running.returncode, found["remaining"]) == (130, ["bo"])
+        assert [student["folder"] for student in found["students"]] == ["ann"]
+        until(lambda: not any(find(process.pid) for process in started), 20)
+        dts.leaves_nothing()
+
+
+@pytest.mark.timed
+def test_points_come_only_from_programs_that_ran_and_later_work_keeps_them(binary_of: Callable[[str], Path]) -> None:
+    binary_of("real")
+    write_solution(Path("begun"), 1, 7)
+    keep(Path("begun"), 1, 7)
+    shutil.copy(lesson("2.1").starters()["agent"], "begun/agent.py")
+    # Without a scheduler the check ends after step 2.1. benchmarks/course_class.py has the whole stage.
+    write_solution(Path("zipped"), 2, 1)
+    _student("forged", passed=tuple(map(str, lessons())))
+    printed = _report("begun", "zipped", "forged", "--stage=1", "--stage=2", "--json", "--jobs=3")[1]
+    begun, zipped, forged = json.loads(printed)["students"]
+    assert (begun["stages"], begun["notChecked"]) == ({"1": 7, "2": 0}, [])
+    assert zipped["passed"] == ["2.1"]
+    assert (forged["points"], forged["recorded"], len(forged["notChecked"])) == (0, [], 14)
