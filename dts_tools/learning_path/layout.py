@@ -47,9 +47,24 @@ def guide_lines(guide: ReadingGuide, columns: int | None) -> Iterator[Text]:
             yield Text()
             yield from _listing(guide.real_heading, comparison.real, columns or UNWRAPPED)
         yield from _legend(guide.names_heading, comparison.names, prose)
+    yield from _script(guide, prose, columns or UNWRAPPED)
     yield Text()
     yield from map(Text, paragraphs(guide.library, prose))
     yield Text()
+
+
+def _script(guide: ReadingGuide, prose: int, width: int) -> Iterator[Text]:
+    """Yield the stage's script: the notation that it uses, and then each passage below its explanation."""
+    script = guide.script
+    yield Text()
+    yield from (Text(line, "bold") for line in paragraphs(script.title, prose))
+    yield from map(Text, paragraphs(script.introduction, prose))
+    yield from _legend(script.notation_heading, script.notation, prose)
+    for passage in script.passages:
+        yield Text()
+        yield from map(Text, paragraphs(passage.text, prose))
+        yield from _numbered(passage.excerpts, width)
+    yield from _legend(guide.names_heading, script.names, prose)
 
 
 def _legend(heading: str, legend: Legend, width: int) -> Iterator[Text]:
@@ -76,8 +91,12 @@ def _side_by_side(guide: ReadingGuide, comparison: Comparison, columns: int) -> 
 
 
 def _listing(heading: str, excerpts: Sequence[Excerpt], width: int) -> Iterator[Text]:
-    """Yield a heading, and each excerpt with its file and line numbers."""
     yield Text(heading, "bold")
+    yield from _numbered(excerpts, width)
+
+
+def _numbered(excerpts: Sequence[Excerpt], width: int) -> Iterator[Text]:
+    """Yield each excerpt with its file and line numbers."""
     for excerpt in excerpts:
         yield from _wrapped(Text(excerpt.label, "underline"), width)
         syntax = Syntax("", Syntax.guess_lexer(excerpt.file), theme="ansi_dark", background_color="default")

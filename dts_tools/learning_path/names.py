@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from dts_tools.learning_path.source import Excerpt, read_source
 
 LUA_KEYWORDS = "and break do else elseif end false for function if in local nil not or return then true while"
-LUA_BUILTINS = "ipairs pairs redis string tonumber unpack"
+LUA_BUILTINS = "ARGV KEYS ipairs pairs redis require string tonumber unpack"
 LUA_WORDS = frozenset(f"{LUA_KEYWORDS} {LUA_BUILTINS}".split())
 LUA_COMMENT_OR_STRING = re.compile(r"--.*|'[^']*'")
 LUA_NAME = re.compile(r"(?<![\w.:])[A-Za-z_]\w*")
-LUA_DEFINITION = re.compile(r"local function (.*)|local ([\w, ]+)|for ([\w, ]+?) (?:=|in) ")
+LUA_TABLE_KEY = re.compile(r"(?<=[{,])\s*\w+ = (?=[^{}]*})")
+LUA_DEFINITION = re.compile(r"(?:local )?function (.*)|local ([\w, ]+)|for ([\w, ]+?) (?:=|in) ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +46,7 @@ def _names_in(excerpt: Excerpt) -> _Names:
 def _lua_names(code: str) -> _Names:
     code = LUA_COMMENT_OR_STRING.sub("", code)
     definitions = " ".join(" ".join(groups) for groups in LUA_DEFINITION.findall(code))
-    return _Names(LUA_NAME.findall(code), LUA_WORDS.union(LUA_NAME.findall(definitions)))
+    return _Names(LUA_NAME.findall(LUA_TABLE_KEY.sub(" ", code)), LUA_WORDS.union(LUA_NAME.findall(definitions)))
 
 
 def _python_names(excerpt: Excerpt) -> _Names:

@@ -1,5 +1,6 @@
 """Internal. The guide to a stage's real code: excerpts of it, each beside the course's last solution."""
 
+import re
 import tomllib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from dts_tools.learning_path.source import Excerpt, Place, cut
 
 DATA = "dts_tools.learning_path.excerpts"
 NAMES = f"{DATA}.names"
+SCRIPTS = f"{DATA}.scripts"
 LIBRARY = "common/"
 
 Legend = Mapping[str, str]
@@ -44,13 +46,39 @@ class Interface:
 
 
 @dataclass(frozen=True, slots=True)
+class Passage:
+    """A few lines of a script, or its call, with the text that is shown before them."""
+
+    id: str
+    text: str
+    excerpts: tuple[Excerpt, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Script:
+    """The Lua script of a stage. `notation` explains the parts of Lua that its passages use."""
+
+    title: str
+    introduction: str
+    notation_heading: str
+    notation: Legend
+    passages: tuple[Passage, ...]
+    names: Legend
+
+    @property
+    def excerpts(self) -> list[Excerpt]:
+        return [excerpt for passage in self.passages for excerpt in passage.excerpts]
+
+
+@dataclass(frozen=True, slots=True)
 class ReadingGuide:
-    """The interface of a stage and its comparisons in reading order, with texts in one language."""
+    """The interface of a stage, its comparisons in reading order, and its script, with texts in one language."""
 
     readme: Path
     interface: Interface
     introduction: str
     comparisons: tuple[Comparison, ...]
+    script: Script
     solution_heading: str
     real_heading: str
     names_heading: str
@@ -61,7 +89,8 @@ class ReadingGuide:
     def files(self) -> list[str]:
         """The files of the real excerpts, relative to SOURCE_ROOT."""
         real = [excerpt for comparison in self.comparisons for excerpt in comparison.real]
-        return list(dict.fromkeys(excerpt.file for excerpt in (*self.interface.excerpts, *real)))
+        excerpts = [*self.interface.excerpts, *real, *self.script.excerpts]
+        return list(dict.fromkeys(excerpt.file for excerpt in excerpts))
 
 
 class _Legends:
@@ -105,11 +134,35 @@ def reading_guide(number: int, language: str) -> ReadingGuide:
         interface,
         texts(f"{number}.introduction"),
         tuple(comparisons),
+        _script(number, places["script"][str(number)], load(SCRIPTS, language), legends),
         solution_heading=texts("solution"),
         real_heading=texts("real"),
         names_heading=texts("names"),
         library=texts("library"),
     )
+
+
+def _script(number: int, places: Mapping[str, Sequence[Mapping[str, str]]], texts: Texts, legends: _Legends) -> Script:
+    passages = tuple(Passage(name, texts(f"{number}.{name}"), _cut_all(lines)) for name, lines in places.items())
+    excerpts = [excerpt for passage in passages for excerpt in passage.excerpts]
+    lua = [excerpt for excerpt in excerpts if excerpt.file.endswith(".lua")]
+    python = [excerpt for excerpt in excerpts if excerpt not in lua]
+    return Script(
+        texts(f"{number}.title"),
+        texts(f"{number}.introduction"),
+        texts("notation_heading"),
+        _notation(lua, texts),
+        passages,
+        legends.of(f"{number}.script", python, lua),
+    )
+
+
+def _notation(lua: Sequence[Excerpt], texts: Texts) -> Legend:
+    """Return the explanations of the words and signs of Lua that occur in these excerpts."""
+    # Of a comment, only its sign counts.
+    code = re.sub("--.*", "--", "\n".join(excerpt.code for excerpt in lua))
+    signs = {name.removeprefix("notation."): text for name, text in texts.items() if name.startswith("notation.")}
+    return {sign.strip(): text for sign, text in signs.items() if sign in code}
 
 
 def _cut_all(places: Sequence[Mapping[str, str]]) -> tuple[Excerpt, ...]:
@@ -118,13 +171,21 @@ def _cut_all(places: Sequence[Mapping[str, str]]) -> tuple[Excerpt, ...]:
 
 def as_markdown(guide: ReadingGuide, code: Callable[[ReadingGuide, Comparison], str] | None = None) -> str:
     """Return a guide as Markdown. `code` lays out both versions; by default, one is above the other."""
-    listings = [f"`{excerpt.label}`\n\n```py\n{excerpt.code}\n```" for excerpt in guide.interface.excerpts]
+    listings = map(_code_block, guide.interface.excerpts)
     blocks = [f"### {guide.interface.title}", guide.interface.text, *listings, _bullets(guide.interface.names)]
     blocks.append(guide.introduction)
     for number, comparison in enumerate(guide.comparisons, 1):
         blocks += [f"### {number}. {comparison.title}", f"{comparison.problem}\n{comparison.remedy}"]
         blocks += [(code or _code_blocks)(guide, comparison), _bullets(comparison.names)]
-    return "\n\n".join(filter(None, [*blocks, guide.library]))
+    script = guide.script
+    blocks += [f"### {script.title}", script.introduction, f"**{script.notation_heading}**", _bullets(script.notation)]
+    for passage in script.passages:
+        blocks += [passage.text, *map(_code_block, passage.excerpts)]
+    return "\n\n".join(filter(None, [*blocks, _bullets(script.names), guide.library]))
+
+
+def _code_block(excerpt: Excerpt) -> str:
+    return f"`{excerpt.label}`\n\n```{Path(excerpt.file).suffix[1:]}\n{excerpt.code}\n```"
 
 
 def _bullets(legend: Legend) -> str:

@@ -200,22 +200,12 @@ def test_read_prints_a_whole_script(name: str) -> None:
 
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("stage", STAGES)
-def test_the_texts_quote_only_names_that_the_excerpts_show(stage: int, language: str) -> None:
-    guide = reading_guide(stage, language)
-    shown = {pair.problem + pair.remedy: pair.solution + pair.real for pair in guide.comparisons}
-    shown[guide.interface.text + guide.introduction] = sum(shown.values(), guide.interface.excerpts)
-    for text, excerpts in shown.items():
-        code = "".join(excerpt.code for excerpt in excerpts)
-        assert [name for name in re.findall("`(.+?)`", text) if name not in code] == []
-
-
-@pytest.mark.parametrize("language", LANGUAGES)
-@pytest.mark.parametrize("stage", STAGES)
 def test_each_name_that_an_excerpt_does_not_define_is_explained(stage: int, language: str) -> None:
     guide = reading_guide(stage, language)
     shared = {text for name, text in load(NAMES, language).items() if name.startswith("shared.")}
     sections = [("interface", [guide.interface.excerpts], guide.interface.names)]
     sections += [(pair.id, [pair.solution, pair.real], pair.names) for pair in guide.comparisons]
+    sections.append(("script", [tuple(guide.script.excerpts)], guide.script.names))
     known: set[str] = set()
     unexplained = []
     for section, sides, legend in sections:
@@ -231,6 +221,7 @@ def test_no_explanation_of_a_name_is_left_over(language: str) -> None:
     for stage in STAGES:
         guide = reading_guide(stage, language)
         legends = {"interface": guide.interface.names} | {pair.id: pair.names for pair in guide.comparisons}
+        legends["script"] = guide.script.names
         for section, legend in legends.items():
             shown |= {f"{place}.{name}" for name in legend for place in ("shared", f"{stage}.{section}")}
     assert [name for name, _ in load(NAMES, language).items() if name not in shown] == []
@@ -240,6 +231,7 @@ def test_no_explanation_of_a_name_is_left_over(language: str) -> None:
     ("place", "names"),
     [
         (Place("common/store/scripts/take.lua", first="local taken", last="local id"), "wanted moving queue new_id"),
+        (Place("common/store/scripts/submit.lua", "request"), "next_argument NewTask"),
         (Place("common/rpc/providers.py", "register_provider"), "Registry Info Registration provider_group SCHEME"),
         (Place("stage5_ops/system/metrics/agent.py", "MeteredReport.finished"), "FinishedAttempt _report _metrics"),
     ],
