@@ -121,6 +121,8 @@ class MessageSnapshot:
     offset: int
     summary: str
     """One short line, like "SUCCESS hello#1 (agent-1)". It has no command, output or control character."""
+    is_empty_update: bool = False
+    """Whether it is a status update about no task, with which an agent checks whether earlier ones were lost."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -67,7 +67,11 @@ def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
 
 
 def _snapshot(partition: "Partition") -> PartitionSnapshot:
-    messages = [MessageSnapshot(offset, summary) for offset, summary in sorted(partition.summaries.items())]
+    # The summary of an update about no task has only the sender, like "(agent-1)".
+    messages = [
+        MessageSnapshot(offset, summary, is_empty_update=summary.startswith("("))
+        for offset, summary in sorted(partition.summaries.items())
+    ]
     return PartitionSnapshot(partition.number, partition.end, partition.committed, partition.lag, messages)
 
 

@@ -10,6 +10,7 @@ from common.rpc.providers import TASK_MANAGER, provider_group
 from common.text.formatting import json_object
 from dts_tools.demo.engine.scenario import AGENTS, BUS, LOGS, MANAGERS, PROCESSES, QUEUES, SCHEDULERS, TASKS
 from dts_tools.demo.engine.snapshot import (
+    MessageSnapshot,
     PartitionSnapshot,
     RegistrySnapshot,
     SystemSnapshot,
@@ -287,12 +288,17 @@ def _topic_rows(topic: TopicSnapshot, words: Texts) -> Iterator[Row]:
 def _partition_cells(partition: PartitionSnapshot, words: Texts) -> Sequence[Content]:
     """Return the end, the committed offset, the lag, and the first uncommitted message or otherwise the last one."""
     offset = partition.end - (partition.lag or 1)
-    message = next((f"{offset}: {message.summary}" for message in partition.messages if message.offset == offset), "")
+    labels = {message.offset: _message_label(message, words) for message in partition.messages}
+    message = f"{offset}: {labels[offset]}" if offset in labels else ""
     if partition.lag is None:
         return str(partition.end), Cell(words("cell.no_group"), "dim"), "-", Cell(message, "dim")
     committed = "-" if partition.committed is None else str(partition.committed)
     style = "bold yellow" if partition.lag else "dim"
     return str(partition.end), committed, Cell(str(partition.lag), style), Cell(message, style)
+
+
+def _message_label(message: MessageSnapshot, words: Texts) -> str:
+    return words("cell.empty_update", sender=message.summary) if message.is_empty_update else message.summary
 
 
 def _messages(picture: SystemSnapshot, words: Texts) -> Panel:
@@ -306,7 +312,7 @@ def _messages(picture: SystemSnapshot, words: Texts) -> Panel:
                 else:
                     state = Cell(words("cell.committed" if topic.group else "cell.no_group"), "dim")
                 place = (topic.name, str(partition.number), str(message.offset))
-                rows.append(Row(" ".join(place), (*place, state, message.summary), notable=uncommitted))
+                rows.append(Row(" ".join(place), (*place, state, _message_label(message, words)), notable=uncommitted))
     return Panel(MESSAGES, (picture.names.told_managers(),), ("topic", "partition", "offset", "state", "message"), rows)
 
 

@@ -26,6 +26,8 @@ export class Partitions {
     const usual = say(topic.group ? "kafka.group" : "kafka.no_group", topic);
     const note = server.state === "running" ? make("p", usual) : make("p", say("kafka.away"), "alarm");
     this.body.replaceChildren(note, ...topic.partitions.map((partition) => this.partition(partition)));
+    const messages = topic.partitions.flatMap((partition) => partition.messages);
+    if (messages.some((message) => message.is_empty_update)) this.body.append(make("p", say("kafka.why_empty"), "why"));
   }
 
   partition(partition) {
@@ -44,10 +46,11 @@ export class Partitions {
     return element;
   }
 
-  message({ offset, summary }, { end, lag }, label = offset) {
+  message({ offset, summary, is_empty_update }, { end, lag }, label = offset) {
     const { say, make } = this, row = make("div", "", "record");
-    row.title = summary;
-    row.append(make("b", label, "offset"), make("span", summary, "summary"));
+    const text = is_empty_update ? say("kafka.empty_update", { summary }) : summary;
+    row.title = text;
+    row.append(make("b", label, "offset"), make("span", text, "summary"));
     if (lag === null) return row;
     const state = offset >= end - lag ? "uncommitted" : "committed";
     row.classList.add(state);

@@ -69,6 +69,7 @@ def test_the_first_uncommitted_message_is_shown_and_stays_uncommitted(
     partition = _partition_with(observer, "status", [7, 2998, 2999, 3000])
     assert (partition.end, partition.committed, partition.lag) == (3001, 7, 2994)
     assert [message.summary for message in partition.messages[::3]] == ["(agent-7)", "? (14 B)"]
+    assert [message.is_empty_update for message in partition.messages[::3]] == [True, False]
     with link.admin() as admin:
         assert {where: at.offset for where, at in admin.list_group_offsets([group])[group].items()} == {place: 7}
         assert [one["group_id"] for one in admin.list_groups() if settings.namespace in one["group_id"]] == [group]

@@ -35,6 +35,13 @@ def test_thirty_agents_fit_on_the_screen(language: str, leads_next: str, lines: 
     assert re.search(r"task-status-update-topic +3 +5000 +7 +4993 +7: SUCCESS late#1", screen)
 
 
+@pytest.mark.parametrize(("language", "label"), [("en", "empty update (agent-1)"), ("zh-CN", "空更新 (agent-1)")])
+def test_an_empty_update_is_labelled(language: str, label: str) -> None:
+    partition = PartitionSnapshot(0, 8, 7, 1, [MessageSnapshot(7, "(agent-1)", is_empty_update=True)])
+    topic = TopicSnapshot("status", "task-status-update-topic", group="task-manager", partitions=[partition])
+    assert f"7: {label}" in _screen(replace(_cluster(), read_topics=lambda: [topic]), 33, language)
+
+
 def test_a_frozen_agent_shows_only_by_its_symptoms() -> None:
     screen = _screen(_cluster(), 33)
     assert re.search(r"agent-30 +no +over", screen)

@@ -96,8 +96,11 @@ def test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads(dts: Dts) -> N
         _shows(chrome, ".topic.status.backlog", "nobody reads")
         assert not chrome.find_elements(By.CSS_SELECTOR, ".wire[data-from=status]")
         _click(chrome, "#notes")
-        for name in ("demo-3-zh", "demo-3"):
+        for name, label in (("demo-3-zh", "空更新"), ("demo-3", "empty update")):
             _click(chrome, "#language")
+            if servers:
+                _shows(chrome, "#kafka", f"{label} (agent-")
+                _shows(chrome, "#kafka .why", label)
             until(lambda: not chrome.execute_script(OVERLAPPING), PATIENCE, POLL_INTERVAL, what="labels to stand apart")
             if PICTURES:
                 _save_picture(chrome, Path(PICTURES) / f"{name}.webp")
