@@ -12,7 +12,7 @@ from dts_tools.cli.commands.demo import LANGUAGES
 from dts_tools.cli.options import json_option
 from dts_tools.output.console import colour_wanted, on_terminal, page_console, print_json
 
-SCRIPTS = ("submit", "assign", "start", "report")
+SCRIPTS = ("submit", "claim", "assign", "start", "report")
 
 
 @click.command(short_help="Show a stage's real code beside the course's solution.")
@@ -25,7 +25,7 @@ def read(stage: int | str, lang: str | None, as_json: bool) -> None:
     Two sentences say what the solution still lacks, and what the real code does about it. A list explains the names
     that an excerpt does not define. The two versions are side by side if the terminal has at least 160 columns.
 
-    A SCRIPT is one of the four that change a task in Redis: submit, assign, start or report.
+    The guide ends with the stage's Lua script. SCRIPT prints a whole one: submit, claim, assign, start or report.
 
     \b
     Examples:
