@@ -1,4 +1,4 @@
-"""Maven and the TypeScript compiler. Run this module to download all that the tests beside it need."""
+"""Maven and the TypeScript compiler. Run this module to download all that the tests need for them."""
 
 import os
 import shutil
@@ -7,6 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "spring-boot"
+JAVA_STARTER = Path(__file__).parents[3] / "dts_tools" / "course" / "starters" / "java"
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 """These programs end before the optimizing compiler would pay off."""
 MAVEN = ("mvn", "--batch-mode", "--quiet")
@@ -23,7 +24,10 @@ def run(folder: Path, *command: str | Path, **variables: str) -> str:
 
 
 def download() -> None:
-    """Build the example without its sources. That takes exactly the plug-ins and libraries of the real build."""
+    """Build the Maven projects without their sources. That takes the plug-ins and libraries of the real builds."""
+    with TemporaryDirectory() as folder:
+        shutil.copy(JAVA_STARTER / "pom.xml", folder)
+        run(Path(folder), *MAVEN, "package")
     with TemporaryDirectory() as folder:
         shutil.copy(EXAMPLE / "pom.xml", folder)
         run(Path(folder), *MAVEN, "package", "-Dcodegen.skip")

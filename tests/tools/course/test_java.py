@@ -1,0 +1,111 @@
+"""A student who writes Java gets Java, and is judged by the current sources."""
+
+import os
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from dts_tools.cli.root import root
+from dts_tools.course import java
+from dts_tools.course.folder import StudentFolder
+
+pytestmark = pytest.mark.long
+
+AGENT = Path("src/main/java/Agent.java")
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StudentFolder:
+    monkeypatch.chdir(tmp_path)
+    return StudentFolder(tmp_path)
+
+
+def test_the_starter_names_the_library_of_each_stage() -> None:
+    printed = _printed("start", "java")
+    for library in ("Jedis", "Curator", "kafka-clients", "Spring Boot", "Micrometer"):
+        assert library in printed
+    AGENT.write_text("mine")
+    assert "src/main/java/Agent.java is there already" in _printed("start", "java")
+    assert AGENT.read_text() == "mine"
+
+
+def test_a_student_who_began_in_python_is_told_how_to_start_the_java_agent() -> None:
+    _printed("start")
+    assert "does not start the Java agent yet" in _printed("start", "java")
+
+
+def test_the_starters_of_stage_2_are_in_java(folder: StudentFolder) -> None:
+    _printed("start", "java")
+    assert "Made agent_2_1.java" in _printed("start", "2.1")
+    assert "Made src/main/java/Scheduler.java" in _printed("start", "2.2")
+    assert folder.commands()["scheduler"].endswith("-cp target/course.jar Scheduler")
+    assert list(folder.path.glob("*.py")) == []
+
+
+def test_a_later_starter_in_python_does_not_become_a_program(folder: StudentFolder) -> None:
+    _printed("start", "java")
+    assert "manager_3_3.py is in Python and only for reading" in _printed("start", "3.3")
+    assert list(folder.commands()) == ["agent"]
+
+
+def test_the_solution_is_in_java_or_says_that_it_is_not() -> None:
+    _printed("start", "java")
+    assert "public class Agent" in _printed("1.3", "--solution")
+    assert "public class Scheduler" in _printed("2.2", "--solution")
+    assert "exist only in Python" in _printed("1.3", "--diff")
+    for option in ("--solution", "--diff", "--save"):
+        assert "This one is in Python" in _printed("3.1", option)
+    _printed("2.7", "--save")
+    assert "LeaderLatch" in Path("solution-2.7/src/main/java/Scheduler.java").read_text()
+
+
+@pytest.mark.parametrize("changed", [AGENT, AGENT.parent, Path("pom.xml")], ids=str)
+def test_a_jar_is_outdated_until_it_is_newer_than_its_project(folder: StudentFolder, changed: Path) -> None:
+    _printed("start", "java")
+    jar = folder.path / java.JAR
+    assert java.outdated_jars(folder) == [jar]
+    jar.parent.mkdir()
+    jar.touch()
+    assert java.outdated_jars(folder) == []
+    later = jar.stat().st_mtime + 1
+    os.utime(changed, (later, later))
+    assert java.outdated_jars(folder) == [jar]
+
+
+def test_without_maven_a_missing_jar_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:
+    _printed("start", "java")
+    monkeypatch.setenv("PATH", "")
+    done = _learn("1.1")
+    assert done.exit_code == 2
+    assert "install Maven and JDK 17 or newer" in done.output
+
+
+@pytest.mark.needs("java", "javac", "mvn", "redis-server")
+@pytest.mark.timeout(600)
+def test_each_check_judges_the_current_sources() -> None:
+    _printed("start", "java")
+    _printed("start", "2.2")
+    assert "The command ran, but its hash" in _learn("1.1").output
+
+    AGENT.write_text(java.solutions(1)["agent"].read_text())
+    assert "1.1 is done" in _printed("1.1")
+    assert "Building" not in _printed("1.1")
+
+    _printed("start", "2.1")
+    AGENT.write_text(Path("agent_2_1.java").read_text().replace("zookeeper.start()", "zookeeper.begin()"))
+    done = _learn("1.1")
+    assert done.exit_code == 2
+    assert "nothing was checked" in done.output
+    assert done.output.count("cannot find symbol") == 1
+    assert "method begin()" in done.output
+
+
+def _learn(*words: str) -> Result:
+    return CliRunner().invoke(root, ["learn", *words, "--lang", "en"])
+
+
+def _printed(*words: str) -> str:
+    done = _learn(*words)
+    assert done.exit_code == 0, done.output
+    return " ".join(done.output.split())
