@@ -148,7 +148,7 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
         if solution:
             _solve(solution)
         os.chdir("..")
-    ended = dts("learn", "report", "ann", "bo", "--json")
+    ended = dts("learn", "report", "ann", "bo", "--stage=1", "--json")
     ann, bo = json.loads(ended.stdout)["students"]
     assert (ann["passed"], ann["mistake"][:4]) == (["1.1"], "1.2:")
     assert (bo["passed"], "learn.toml" in bo["mistake"]) == ([], True)
