@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
 
+from dts_tools.course.course import lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
-from dts_tools.course.program_files import COPIES, STEPS, copy_file, program_files
+from dts_tools.course.program_files import COPIES, GIT_IGNORE, STEPS, copy_file, program_files
 
 MOST_MEGABYTES = 200
 MOST_FILES = 5000
@@ -36,6 +37,13 @@ def copies_of(folder: Path, stage: int) -> Sequence[KeptCopy]:
     return sorted(found, key=lambda copy: -len(copy.steps))
 
 
+def stage_without_copy(folder: StudentFolder) -> int | None:
+    """Return the last stage in which a program has passed, if it has no copy. Releases before 0.24.0 kept none."""
+    passed = folder.passed()
+    stages = [lesson.stage for lesson in lessons() if lesson.step.roles and str(lesson) in passed]
+    return stages[-1] if stages and not copies_of(folder.path, stages[-1]) else None
+
+
 @dataclass(frozen=True, slots=True)
 class Snapshot:
     """The programs of a folder as they were when a check began. `problem` says why there is no snapshot."""
@@ -56,7 +64,7 @@ class Snapshot:
             return None
         if self.problem:
             raise self.problem
-        # A copy without a list of steps was made by hand, and may pass more.
+        # A copy without a list of steps was made by hand or without a check, and may pass more.
         replaced = [copy.path for copy in copies if copy.steps and copy.steps <= passed]
         if self._was_edited():
             # The check may have run either version, so the older copies stay.
@@ -76,6 +84,8 @@ class Snapshot:
         """The new copy is complete before an old one goes, so a crash at any line leaves a whole copy."""
         parent = self.folder / COPIES
         parent.mkdir(exist_ok=True)
+        # A Java project ignores target/ and *.jar, so a hand-in by git would lose the jar.
+        (parent / GIT_IGNORE).write_text("!*\n")
         with tempfile.TemporaryDirectory(prefix=".", dir=parent, ignore_cleanup_errors=True) as hidden:
             new = Path(hidden, "new")
             shutil.copytree(self.path, new)

@@ -13,6 +13,8 @@ COPIES = "passed"
 """The directory in a student's folder that has the copies of programs that have passed."""
 STEPS = "passed-steps.txt"
 """The file in a copy that lists the steps which it has passed. It gives no points."""
+GIT_IGNORE = ".gitignore"
+"""A copy has no such file, because it would overrule the one that makes git keep all of `COPIES`."""
 _CACHES = ("__pycache__", "__MACOSX")
 
 
@@ -33,7 +35,7 @@ def program_files(folder: Path, commands: Mapping[str, str]) -> Iterator[Path]:
         here = Path(parent)
         directories[:] = sorted(name for name in directories if not _is_left_out(here / name, folder))
         for name in sorted(names):
-            if name not in (PROGRESS, STEPS) and not name.endswith(".log") and is_file(here / name):
+            if name not in (PROGRESS, STEPS, GIT_IGNORE) and not name.endswith(".log") and is_file(here / name):
                 found.add(path := (here / name).relative_to(folder))
                 yield path
     # A compiler may put the finished program into its cache, like target/debug/agent.

@@ -36,6 +36,17 @@ _STACK_FRAME = re.compile(
     re.VERBOSE,
 )
 """A line of a stack trace of Node.js or Java that says only where an error has happened."""
+_OWN_JAVA_FRAME = re.compile(
+    r"""\s+at\ (?!
+            (java|javax|jakarta|jdk|sun|com\.sun|redis\.clients|reactor|feign|okhttp3|ch\.qos)\.
+          | org\.(apache|springframework|redisson|slf4j|eclipse|json|yaml)\.
+          | com\.(google|fasterxml|alibaba)\.
+          | io\.(lettuce|netty|micrometer|grpc|prometheus)\.
+        )[^\s(]+\(\w+\.java:\d+\)
+    """,
+    re.VERBOSE,
+)
+"""A line of a Java stack trace that is outside the JDK and the usual libraries."""
 _LIBRARY_FRAME = re.compile(r'^  File ".*/lib/python3[.\d]*/.*\n(?:    .*\n)*', re.MULTILINE)
 """The lines of a Python traceback about one function of a library."""
 
@@ -138,7 +149,7 @@ class Program:
         # Python prints the innermost call last, so the lines about the student's own code would not fit.
         lines = _LIBRARY_FRAME.sub("", text).splitlines()
         # Node.js and Java print the error first, then where it happened.
-        telling = [line for line in lines if not _STACK_FRAME.match(line)] or lines
+        telling = _without_library_frames(lines) or lines
         # A program that prints in a loop would fill the page with one line.
         counted = [(line[:LONGEST], len(list(same))) for line, same in groupby(telling)]
         return [line if count == 1 else f"{line}  ({count} ×)" for line, count in counted[-LINES:]]
@@ -219,3 +230,14 @@ class Program:
         port = {"PORT": str(self.port)} if self.port else {}
         # Without a buffer, the last lines before a crash are not lost.
         return {**inherited, "PATH": path, "PYTHONUNBUFFERED": "1", **port, **self._settings}
+
+
+def _without_library_frames(lines: Sequence[str]) -> list[str]:
+    """Remove the frames of stack traces. Each Java exception keeps its first frame in the student's own code."""
+    kept: list[str] = []
+    for is_trace, group in groupby(lines, lambda line: bool(_STACK_FRAME.match(line))):
+        if is_trace:
+            kept += [frame for frame in group if _OWN_JAVA_FRAME.match(frame)][:1]
+        else:
+            kept += group
+    return kept

@@ -20,4 +20,4 @@ class StudentResult:
     error: str = ""
     """Why the check broke off. Then the student has no points, not 0."""
     not_checked: list[str] = field(default_factory=list)
-    """The steps that only the folder's .learn.json lists: their programs were not kept. They give no points."""
+    """The steps that the folder lists as passed, but whose programs or jar are missing. They give no points."""

@@ -5,12 +5,14 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from dts_tools.course import java
 from dts_tools.course.class_report.stage_run import StageResult, StageRun
 from dts_tools.course.copies import copies_of
 from dts_tools.course.course import STAGES, Lesson, lessons
 from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.program_files import fingerprint, is_file, mentions
 from dts_tools.course.student_result import StudentResult
+from dts_tools.demo.engine.texts import load
 
 MAC_METADATA = "__MACOSX"
 """A directory that macOS adds to each zip file."""
@@ -27,9 +29,12 @@ class Submission:
         self.folder = folder
         self._stages = stages
         self._language = language
+        self._texts = load("dts_tools.course", language)
         self._work = _find_work(folder)
         self._runs = [run for stage in stages for run in self._runs_of(stage)]
         self._results: dict[StageRun, StageResult] = {}
+        self._without_jar: set[Path] = set()
+        """The directories whose programs could not start, because their jar was not handed in."""
 
     @property
     def has_programs(self) -> bool:
@@ -43,7 +48,10 @@ class Submission:
             if not self._is_complete(run.stage) and (version := (run.stage, self._fingerprint(run))) not in seen:
                 seen.add(version)
                 result = check(run)
-                if not result.passed and self._lacks_client(run):
+                if not result.passed and (jar := self._missing_jar(run)):
+                    self._without_jar.add(self.folder / run.programs)
+                    result = StageResult(mistake=self._no_jar(jar))
+                elif not result.passed and self._lacks_client(run):
                     # It needs no second check, and this machine need not have the servers of a stage not yet begun.
                     result = StageResult(mistake=result.mistake)
                 self._results[run] = result
@@ -62,15 +70,17 @@ class Submission:
 
     def result(self) -> StudentResult:
         """Return the best result of each stage."""
-        student = StudentResult(self.folder, mistake=self._problem())
+        student = StudentResult(self.folder)
         for stage in self._stages:
             best = self._best(stage)
             student.passed += best.passed
-            student.mistake = student.mistake or best.mistake
+            student.mistake = student.mistake or self._mistake(stage)
             if not self._is_complete(stage):
                 student.at_end = True
                 student.error = student.error or next((found.error for found in self._of(stage) if found.error), "")
             student.not_checked += self._only_claimed(stage, best.passed)
+        if student.at_end:
+            student.mistake = self._problem() or student.mistake
         return student
 
     def _runs_of(self, stage: int) -> Iterator[StageRun]:
@@ -87,19 +97,36 @@ class Submission:
         # Of equal results, that of the folder itself has the mistake that the student sees.
         return max(reversed(self._of(stage)), key=lambda result: len(result.passed), default=StageResult())
 
+    def _mistake(self, stage: int) -> str:
+        """Return why the stage has no more points. A better copy that lacks its jar is the first reason."""
+        best = self._best(stage)
+        better = {copy.path for copy in copies_of(self._work, stage) if len(copy.steps) > len(best.passed)}
+        for run, result in self._results.items():
+            if self.folder / run.programs in better & self._without_jar:
+                return result.mistake
+        return best.mistake
+
     def _is_complete(self, stage: int) -> bool:
         return len(self._best(stage).passed) == len(_steps(stage))
 
     def _only_claimed(self, stage: int, passed: Sequence[str]) -> Sequence[str]:
-        kept = {step for copy in copies_of(self._work, stage) for step in copy.steps}
-        claimed = set(StudentFolder(self._work).passed()) - kept - set(passed)
+        claimed = set(StudentFolder(self._work).passed())
+        checked = set(passed)
+        for copy in copies_of(self._work, stage):
+            if copy.path in self._without_jar:
+                claimed |= copy.steps
+            else:
+                checked |= copy.steps
+        claimed -= checked
         return [str(lesson) for lesson in lessons(stage) if str(lesson) in claimed]
 
     def _problem(self) -> str:
+        if is_file(self.folder):
+            return self._texts("report.file")
         try:
             StudentFolder(self._work).commands()
-        except NoFolder as error:
-            return str(error)
+        except NoFolder:
+            return self._texts("report.none")
         except BadFolder as error:
             return str(error.translated(self._language))
         return ""
@@ -110,6 +137,17 @@ class Submission:
             return fingerprint(programs, StudentFolder(programs).commands())
         except (OSError, NoFolder, BadFolder):
             return str(programs)
+
+    def _missing_jar(self, run: StageRun) -> Path | None:
+        try:
+            jars = java.outdated_jars(StudentFolder(self.folder / run.programs))
+        except (OSError, NoFolder, BadFolder):
+            return None
+        return next((jar for jar in jars if not is_file(jar)), None)
+
+    def _no_jar(self, jar: Path) -> str:
+        project = jar.parents[1]
+        return self._texts("report.no_jar", file=jar.relative_to(project), project=project)
 
     def _lacks_client(self, run: StageRun) -> bool:
         """Return whether these are the folder's own programs, and none of their files names the stage's new server."""

@@ -1,7 +1,7 @@
 """CourseSession: checks and demonstrates steps for a student's folder, and stores which ones are passed."""
 
 import secrets
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass
 from itertools import groupby
@@ -9,9 +9,9 @@ from itertools import groupby
 from rich.console import Console
 from rich.text import Text
 
-from dts_tools.course.copies import Snapshot, snapshot_of
+from dts_tools.course.copies import Snapshot, snapshot_of, stage_without_copy
 from dts_tools.course.course import Lesson, lessons
-from dts_tools.course.folder import BadFolder, StudentFolder
+from dts_tools.course.folder import COMMANDS, BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
 from dts_tools.course.java import is_java
 from dts_tools.course.servers import Servers, private_servers
@@ -54,7 +54,7 @@ class CourseSession:
             if not lesson.runs_here:
                 self.console.print(Text(lesson.texts(self.language)("step.needs_linux", number=lesson), style="yellow"))
         groups = groupby((lesson for lesson in lessons(stage) if lesson.runs_here), self._servers)
-        if any(self._check(steps, again=False) for _, steps in groups):
+        if any(self._check(list(steps), again=False) for _, steps in groups):
             return ExitCode.FAILED
         self.go_on(stage)
         return ExitCode.OK
@@ -83,7 +83,7 @@ class CourseSession:
             self.console.print("\n".join(remarks) or texts("course.finished"))
             self.go_on(lessons()[-1].stage)
             return
-        page = StepPage(self.console, lesson, self.language)
+        page = self._page(lesson)
         page.title()
         page.assignment()
         page.invite()
@@ -91,7 +91,7 @@ class CourseSession:
     def show(self, lesson: Lesson, pace: Pace) -> ExitCode:
         """Demonstrate the problem with one of our programs, then print the assignment."""
         lesson.check_platform()
-        stage = DemonstrationPage(self.console, lesson, self.language, pace)
+        stage = DemonstrationPage(self.console, lesson, self.language, pace, in_java=is_java(self.folder))
         stage.title()
         try:
             with private_servers(lesson.servers) as servers:
@@ -105,7 +105,7 @@ class CourseSession:
 
     def hint(self, lesson: Lesson) -> ExitCode:
         """Print the assignment of a step, which may have left the screen long ago, and its hint."""
-        page = StepPage(self.console, lesson, self.language)
+        page = self._page(lesson)
         page.title()
         page.assignment(why=False)
         page.hint()
@@ -114,15 +114,35 @@ class CourseSession:
 
     def solution(self, lesson: Lesson, form: str = "solution") -> ExitCode:
         """Print our programs for a step. The form "diff" prints only the changes, and "save" writes a new folder."""
-        page = SolutionPage(self.console, lesson, self.language)
-        in_java = is_java(self.folder)
+        page = SolutionPage(self.console, lesson, self.language, in_java=is_java(self.folder))
         if form == "save":
-            page.save(self.folder.path, in_java=in_java)
+            page.save(self.folder.path)
         elif form == "diff":
-            page.diff(in_java=in_java)
+            page.diff()
         else:
-            page.whole(in_java=in_java)
+            page.whole()
         return ExitCode.OK
+
+    def keep_earlier_work(self) -> None:
+        """Copy the programs of a folder that has passed steps but no copy, before the student rewrites them."""
+        stage = stage_without_copy(self.folder)
+        if stage is None or not (self.folder.path / COMMANDS).exists():
+            return
+        texts = lessons(stage)[0].texts(self.language)
+        try:
+            with snapshot_of(self.folder) as snapshot:
+                # Nobody knows which steps they pass today. Without a list of steps, no later copy replaces this one.
+                copy = snapshot.keep(stage, ())
+        except BadFolder as error:
+            remark = texts("copy.failed", why=error.translated(self.language))
+            self.console.print(Text(remark, style="yellow"), soft_wrap=True)
+            return
+        if copy:
+            remark = texts("copy.unchecked", stage=stage, folder=copy.relative_to(self.folder.path))
+            self.console.print(Text(remark, style="dim"), soft_wrap=True)
+
+    def _page(self, lesson: Lesson) -> StepPage:
+        return StepPage(self.console, lesson, self.language, in_java=is_java(self.folder))
 
     def _offer_check(self, lesson: Lesson) -> None:
         text = lesson.texts(self.language)("course.check", number=lesson)
@@ -131,15 +151,16 @@ class CourseSession:
     def _servers(self, lesson: Lesson) -> Sequence[str]:
         return lesson.servers_for(self.folder.commands())
 
-    def _check(self, steps: Iterable[Lesson], *, again: bool) -> ExitCode:
+    def _check(self, steps: Sequence[Lesson], *, again: bool) -> ExitCode:
         """Check steps up to the first mistake, all on the same servers. Keep a copy of programs that pass."""
+        self.keep_earlier_work()
         with ExitStack() as running:
             snapshot = running.enter_context(snapshot_of(self.folder))
             servers: Servers | None = None
             proven: list[Lesson] = []
             has_reported_copy = False
             for lesson in steps:
-                page = StepPage(self.console, lesson, self.language)
+                page = self._page(lesson)
                 page.title()
                 self._demand(lesson, page)
                 with self._busy(lesson):
@@ -157,7 +178,7 @@ class CourseSession:
                 remark = self._keep(snapshot, proven) if lesson.step.roles else None
                 self.folder.note(lesson, passed=True)
                 page.passed(self.folder.passed())
-                if remark and not has_reported_copy:
+                if remark and (lesson is steps[-1] or not has_reported_copy):
                     has_reported_copy = True
                     self.console.print(remark, soft_wrap=True)
         return ExitCode.OK
@@ -225,7 +246,7 @@ class CourseSession:
             verdict = self._verdict(other, servers)
             if verdict.wrong:
                 self.folder.note(other, passed=False)
-                page = StepPage(self.console, other, self.language)
+                page = self._page(other)
                 page.title()
                 page.wrong(verdict)
                 return False

@@ -18,8 +18,8 @@ from dts_tools.output.console import one_line
 class DemonstrationPage(StepPage):
     """The page of a demonstration. `pace` decides how long a question is shown."""
 
-    def __init__(self, console: Console, lesson: Lesson, language: str, pace: Pace) -> None:
-        super().__init__(console, lesson, language)
+    def __init__(self, console: Console, lesson: Lesson, language: str, pace: Pace, *, in_java: bool = False) -> None:
+        super().__init__(console, lesson, language, in_java=in_java)
         self._pace = pace
 
     def play(self, servers: Servers, seed: int) -> None:

@@ -128,7 +128,7 @@ def _lesson(number: str, texts: Texts) -> Lesson:
     try:
         return lesson(number)
     except NoSuchStep:
-        ranges = ", ".join(f"{lessons(stage)[0]}–{lessons(stage)[-1]}" for stage in STAGES)
+        ranges = texts("course.comma").join(f"{lessons(stage)[0]}–{lessons(stage)[-1]}" for stage in STAGES)
         raise NoSuchStep(texts("usage.step", number=number, ranges=ranges)) from None
 
 
@@ -203,13 +203,15 @@ def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
     if language[:1].isdigit():
         return _start_step(_lesson(language, texts), texts, wanted)
     if language not in languages():
-        raise click.UsageError(texts("usage.language", language=language, known=", ".join(languages())))
+        raise click.UsageError(
+            texts("usage.language", language=language, known=texts("course.comma").join(languages()))
+        )
     page, folder = page_console(), Path.cwd()
     made, kept = begin(language, folder, wanted.language)
     for name in kept:
         page.print(texts("course.kept", file=name))
     if made:
-        page.print(texts("course.made", files=", ".join(made)))
+        page.print(texts("course.made", files=texts("course.comma").join(made)))
         prose(page, texts("java.first" if language == "java" else "course.first"))
     if language == "java" and COMMANDS in kept and not java.is_java(StudentFolder(folder)):
         prose(page, texts("java.unused", command=java.command_of("agent")))
@@ -221,8 +223,10 @@ def _start(more: Sequence[str], texts: Texts, wanted: LearnOptions) -> ExitCode:
 def _start_stage(stage: int, texts: Texts, wanted: LearnOptions) -> ExitCode:
     page, folder = page_console(), StudentFolder(Path.cwd())
     if (folder.path / COMMANDS).exists():
+        course = CourseSession(folder, page, wanted.language)
+        course.keep_earlier_work()
         folder.note_stage(stage)
-        CourseSession(folder, page, wanted.language).go_on(stage)
+        course.go_on(stage)
         return ExitCode.OK
     if stage == STAGES[0]:
         return _start([], texts, wanted)
@@ -232,9 +236,10 @@ def _start_stage(stage: int, texts: Texts, wanted: LearnOptions) -> ExitCode:
 
 def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:
     if not one.starters():
-        known = ", ".join(str(other) for other in lessons() if other.starters())
+        known = texts("course.comma").join(str(other) for other in lessons() if other.starters())
         raise click.UsageError(texts("starter.none", number=one, known=known))
     page, folder = page_console(), StudentFolder(Path.cwd())
+    CourseSession(folder, page, wanted.language).keep_earlier_work()
     try:
         copied = copy_starters(one, folder, wanted.language)
     except BadFolder as error:

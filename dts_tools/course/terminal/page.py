@@ -8,6 +8,7 @@ from rich.rule import Rule
 from rich.syntax import Syntax
 from rich.text import Text
 
+from dts_tools.course import java
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.grading import StepResult
 from dts_tools.course.shell_commands import abridged, runnable, with_prompt
@@ -29,10 +30,14 @@ NARROWEST = 24
 
 
 class StepPage:
-    """Prints one step in one language. It is also the audience of its check."""
+    """Prints one step in one language. It is also the audience of its check.
 
-    def __init__(self, console: Console, lesson: Lesson, language: str) -> None:
+    `in_java` says that the student's project is in Java.
+    """
+
+    def __init__(self, console: Console, lesson: Lesson, language: str, *, in_java: bool = False) -> None:
         self._console, self._lesson = console, lesson
+        self._in_java = in_java
         self._texts = lesson.texts(language)
         self._name = lesson.step.name
         self._confirmed: set[str] = set()
@@ -50,9 +55,10 @@ class StepPage:
             self._console.print()
         self._console.print(Text(self._texts("step.task"), style="bold"))
         self.prose(self._texts(f"{self._name}.write"))
-        if offer_starter and self._lesson.starters():
+        if offer_starter and (starters := self._lesson.starters().values()):
+            has_java = self._in_java and all(path.with_suffix(".java").is_file() for path in starters)
             self._console.print()
-            self.prose(self._texts("starter.offer", number=self._lesson))
+            self.prose(self._texts("java.starter" if has_java else "starter.offer", number=self._lesson))
 
     def invite(self) -> None:
         """Print how to see the problem."""
@@ -61,8 +67,10 @@ class StepPage:
 
     def offer_solution(self) -> None:
         """Print how to get our solution."""
+        has_java = self._in_java and java.solutions(self._lesson.stage)
+        offer = "java.offer" if has_java else "solution.offer"
         self._console.print()
-        self.prose(self._texts("solution.way" if self._lesson.step.answer else "solution.offer", number=self._lesson))
+        self.prose(self._texts("solution.way" if self._lesson.step.answer else offer, number=self._lesson))
 
     def code(self, name: str, text: str) -> None:
         """Print a program, in colours on a terminal."""

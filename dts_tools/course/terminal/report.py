@@ -1,5 +1,6 @@
 """`dts learn report`: checks the folders of many students again."""
 
+import shlex
 import shutil
 import sys
 import threading
@@ -52,7 +53,7 @@ def report(
             for submission in finished:
                 results[submission] = submission.result()
                 with progress.lock:
-                    progress.done += 1
+                    progress.finished(submission.folder)
                     progress.clear()
                     if not as_json:
                         points.print_row(results[submission], as_csv=as_csv)
@@ -64,7 +65,7 @@ def report(
             students = [points.record(results[submission]) for submission in submissions if submission in results]
             print_json({"students": students, "sandbox": bool(checks), "remaining": left})
         if left:
-            print_note(texts("report.remaining", folders=" ".join(left)))
+            print_note(texts("report.remaining", folders=shlex.join(left)))
     if any(student.not_checked for student in results.values()):
         print_note(texts("report.claimed"))
     if any(student.error for student in results.values()):
@@ -88,19 +89,26 @@ class _Progress:
 
     def __init__(self, total: int, texts: Texts) -> None:
         self.lock = threading.Lock()
-        self.done = 0
+        self._done = 0
         self._total = total
         self._texts = texts
         self._latest = ""
+        self._latest_folder: Path | None = None
         self._in_place = colour_wanted(sys.stderr)
 
     def begins(self, run: StageRun, again: bool) -> None:
         with self.lock:
             text = "report.again" if again else "report.checking"
             self._latest = self._texts(text, folder=run.folder / run.programs, stage=run.stage)
+            self._latest_folder = run.folder
             if not self._in_place:
                 print_note(self._line())
             self.redraw()
+
+    def finished(self, folder: Path) -> None:
+        self._done += 1
+        if folder == self._latest_folder:
+            self._latest = ""
 
     def redraw(self) -> None:
         if self._in_place:
@@ -112,7 +120,7 @@ class _Progress:
             click.echo("\r\x1b[K", err=True, nl=False)
 
     def _line(self) -> str:
-        return one_line(f"[{self.done}/{self._total}] {self._latest}")
+        return one_line(f"[{self._done}/{self._total}] {self._latest}")
 
 
 def record(verdict: StepResult, language: str) -> Mapping[str, object]:

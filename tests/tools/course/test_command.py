@@ -77,6 +77,12 @@ def test_a_step_that_is_done_is_kept_and_the_next_one_follows(dts: Dts) -> None:
     assert "redis.brpop" in dts("learn", "1.1", "--solution").stdout
 
 
+@pytest.mark.timed
+def test_the_end_of_a_stage_says_where_the_copy_is(dts: Dts) -> None:
+    _solve(7)
+    assert "A copy of your programs is in passed/stage-1." in dts("learn", "1").stdout.partition("1.7 is done.")[2]
+
+
 def test_a_step_that_breaks_an_earlier_one_is_not_done(dts: Dts) -> None:
     _solve(4, "redis.lpush", "print")
     Path(".learn.json").write_text('{"passed": ["1.1", "1.2", "1.3"]}')

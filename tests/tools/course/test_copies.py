@@ -1,9 +1,12 @@
 """The copies that `dts learn` keeps of programs that have passed."""
 
+import subprocess
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from dts_tools.cli.commands.learn import learn
 from dts_tools.course.copies import copies_of, snapshot_of
 from dts_tools.course.folder import BadFolder, StudentFolder
 
@@ -22,7 +25,7 @@ def _keep(folder: Path, program: str, *steps: str) -> None:
 
 
 def _kept(folder: Path) -> dict[str, str]:
-    return {path.name: (path / "agent.py").read_text() for path in (folder / "passed").iterdir()}
+    return {path.name: (path / "agent.py").read_text() for path in (folder / "passed").glob("*/")}
 
 
 def test_a_copy_has_the_programs_but_no_libraries_caches_or_other_copies(tmp_path: Path) -> None:
@@ -35,6 +38,15 @@ def test_a_copy_has_the_programs_but_no_libraries_caches_or_other_copies(tmp_pat
     assert files == {"agent.py", "learn.toml", "out/debug/agent", "target/a.jar", "passed-steps.txt"}
 
 
+def test_git_keeps_the_jar_of_a_copy_although_the_project_ignores_jars(tmp_path: Path) -> None:
+    _write(tmp_path, ".gitignore", text="target/\n*.jar\n")
+    _write(tmp_path, "target/course.jar")
+    _keep(tmp_path, "first", "1.1")
+    subprocess.run(["git", "init", "--quiet"], cwd=tmp_path, check=True)
+    files = subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"], cwd=tmp_path, text=True)
+    assert [file for file in files.split() if file.endswith(".jar")] == ["passed/stage-1/target/course.jar"]
+
+
 def test_only_a_version_that_passes_all_steps_of_a_copy_replaces_it(tmp_path: Path) -> None:
     _keep(tmp_path, "good", "1.1", "1.2")
     _keep(tmp_path, "worse", "1.1")
@@ -43,6 +55,21 @@ def test_only_a_version_that_passes_all_steps_of_a_copy_replaces_it(tmp_path: Pa
     assert _kept(tmp_path) == {"stage-1": "good", "stage-1-2": "other"}
     _keep(tmp_path, "best", "1.1", "1.2", "1.3", "1.4", "1.5")
     assert _kept(tmp_path) == {"stage-1": "best"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("start", ["2", "2.1"])
+def test_work_of_an_earlier_release_is_copied_once_and_never_replaced(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, start: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    _write(tmp_path, "learn.toml", text='agent = "python agent.py"')
+    _write(tmp_path, ".learn.json", text='{"passed": ["1.1", "1.2", "1.3"]}')
+    _write(tmp_path, "agent.py", text="good")
+    assert "copied to passed/stage-1" in CliRunner().invoke(learn, ["start", start, "--lang=en"]).output
+    _keep(tmp_path, "worse", "1.1", "1.2")
+    assert "copied" not in CliRunner().invoke(learn, ["start", start, "--lang=en"]).output
+    assert _kept(tmp_path) == {"stage-1": "good", "stage-1-2": "worse"}
 
 
 def test_an_edit_during_the_check_spoils_no_copy(tmp_path: Path) -> None:

@@ -43,6 +43,17 @@ def test_the_starters_of_stage_2_are_in_java(folder: StudentFolder) -> None:
     assert list(folder.path.glob("*.py")) == []
 
 
+def test_the_offers_name_the_language_that_the_student_gets() -> None:
+    _printed("start")
+    assert "Our solution is in Python." in _printed("2.1", "--hint")
+    Path("learn.toml").unlink()
+    _printed("start", "java")
+    for offer in ("a starter in Java", "Our solution is in Java"):
+        assert offer in _printed("2.1", "--hint")
+    for offer in ("a starter in Python", "Our solution is in Python."):
+        assert offer in _printed("3.1", "--hint")
+
+
 def test_a_later_starter_in_python_does_not_become_a_program(folder: StudentFolder) -> None:
     _printed("start", "java")
     assert "manager_3_3.py is in Python and only for reading" in _printed("start", "3.3")

@@ -61,6 +61,24 @@ def test_only_the_chosen_stages_give_points() -> None:
     ]
 
 
+@pytest.mark.parametrize("own_program_starts", [False, True])
+def test_a_copy_without_its_jar_is_not_checked_and_the_row_names_the_jar(own_program_starts: bool) -> None:
+    ann = _student("ann", "java -cp target/course.jar Agent")
+    (ann / "pom.xml").touch()
+    keep(ann, 1, 7)
+    (ann / ".learn.json").unlink()
+    if own_program_starts:
+        (ann / "learn.toml").write_text("agent = 'true'")
+    (found,) = json.loads(_report("ann", "--stage=1", "--json", "--no-sandbox")[1])["students"]
+    assert (found["points"], found["notChecked"]) == (0, [str(step) for step in lessons(1)])
+    assert found["mistake"] == "target/course.jar is missing. Run `mvn package` in ann/passed/stage-1, and check again."
+
+
+def test_an_archive_among_the_folders_is_named_as_such() -> None:
+    Path("carl.zip").touch()
+    assert "If it is an archive, unzip it first." in _report("carl.zip", "--no-sandbox")[1]
+
+
 def test_names_stay_text_in_a_spreadsheet() -> None:
     changed, kept = ["=1+1", " +x", "-x", "@x", "007", "1e5", "may-2", "TRUE"], ["王芳", 'a, "b"', "class/007", "mary"]
     rows = _rows(_report("--csv", "--no-sandbox", "--", *changed, *kept, "a;=1", "a\n=1")[1])
