@@ -11,6 +11,7 @@ from dts_tools.course.listener import CheckListener, NullListener
 from dts_tools.course.servers import Servers
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.trace import Event
+from dts_tools.demo.engine.texts import Texts
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +36,18 @@ class StepResult:
     said: Sequence[ProgramOutput] = ()
     events: Sequence[Event] = ()
     """What happened last before the mistake."""
+
+
+def headline(verdict: StepResult, texts: Texts) -> str:
+    """Return the mistake in a sentence or two, or '' if there is none."""
+    wrong, name = verdict.wrong, verdict.lesson.step.name
+    if wrong is None:
+        return ""
+    ids = [f"{name}.{wrong.claim}.wrong", f"program.{wrong.claim}"]
+    if any(output.exit_code is not None for output in verdict.said):
+        ids.insert(0, f"{name}.{wrong.claim}.ended")
+    found = (texts.get(text, **wrong.values) for text in ids)
+    return next(filter(None, found), str(wrong))
 
 
 def check(  # noqa: PLR0913  released with all but `show`

@@ -21,10 +21,9 @@ from common.domain.errors import DtsError
 from dts_tools.course.class_report.stage_run import StageResult
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import StudentFolder
-from dts_tools.course.grading import check
+from dts_tools.course.grading import check, headline
 from dts_tools.course.program_files import COPIES, is_library
 from dts_tools.course.servers import private_servers
-from dts_tools.course.terminal.page import headline
 
 SEED = 1
 """All students get the same random values."""

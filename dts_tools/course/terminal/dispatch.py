@@ -14,7 +14,7 @@ from rich.console import Console
 from dts_tools.course import java
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
-from dts_tools.course.grading import StepResult
+from dts_tools.course.grading import StepResult, headline
 from dts_tools.course.program_files import COPIES
 from dts_tools.course.servers import Servers
 from dts_tools.course.stage5.broken import NoPendingQuestion
@@ -22,7 +22,7 @@ from dts_tools.course.starters import begin, languages
 from dts_tools.course.step_starters import copy_starters
 from dts_tools.course.student_programs import CheckFailed
 from dts_tools.course.terminal.course import CourseSession
-from dts_tools.course.terminal.page import StepPage, headline, prose
+from dts_tools.course.terminal.page import StepPage, prose
 from dts_tools.course.terminal.report import record, report
 from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.demo.terminal.keyboard import at_keyboard, keyboard

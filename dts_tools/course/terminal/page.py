@@ -10,11 +10,10 @@ from rich.text import Text
 
 from dts_tools.course import java
 from dts_tools.course.course import Lesson, lessons
-from dts_tools.course.grading import StepResult
+from dts_tools.course.grading import StepResult, headline
 from dts_tools.course.shell_commands import abridged, runnable, with_prompt
 from dts_tools.course.source import excerpt
 from dts_tools.course.trace import CHECK, KAFKA, REDIS, SHELL, ZOOKEEPER, Event
-from dts_tools.demo.engine.texts import Texts
 from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.output.console import one_line
 from dts_tools.output.lanes import Lanes
@@ -184,18 +183,6 @@ class StepPage:
         names = aligned(*(self._texts(f"step.{name}") for name in ("read", "hint", "seed", "source", "solution")))
         width = dict(zip(("read", "hint", "seed", "source", "solution"), names, strict=True))
         self._console.print(Text.assemble((f"{width[label]}  ", "dim"), text), soft_wrap=True)
-
-
-def headline(verdict: StepResult, texts: Texts) -> str:
-    """Return the mistake in a sentence or two, or '' if there is none."""
-    wrong, name = verdict.wrong, verdict.lesson.step.name
-    if wrong is None:
-        return ""
-    ids = [f"{name}.{wrong.claim}.wrong", f"program.{wrong.claim}"]
-    if any(output.exit_code is not None for output in verdict.said):
-        ids.insert(0, f"{name}.{wrong.claim}.ended")
-    found = (texts.get(text, **wrong.values) for text in ids)
-    return next(filter(None, found), str(wrong))
 
 
 def prose(console: Console, text: str, sign: tuple[str, str] = ("", ""), style: str = "") -> None:

@@ -17,10 +17,9 @@ from dts_tools.course.class_report.stage_run import StageRun
 from dts_tools.course.class_report.submission import MAC_METADATA, Submission
 from dts_tools.course.class_report.workers import Workers
 from dts_tools.course.course import STAGES
-from dts_tools.course.grading import StepResult
+from dts_tools.course.grading import StepResult, headline
 from dts_tools.course.sandboxed import SandboxedChecks
 from dts_tools.course.student_result import StudentResult
-from dts_tools.course.terminal.page import headline
 from dts_tools.course.terminal.points import PointsTable
 from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.output.console import colour_wanted, one_line, print_json, print_note
