@@ -237,7 +237,7 @@ def _without_library_frames(lines: Sequence[str]) -> list[str]:
     kept: list[str] = []
     for is_trace, group in groupby(lines, lambda line: bool(_STACK_FRAME.match(line))):
         if is_trace:
-            kept += [frame for frame in group if _OWN_JAVA_FRAME.match(frame)][:1]
+            kept += [f"  {frame.lstrip()}" for frame in group if _OWN_JAVA_FRAME.match(frame)][:1]
         else:
             kept += group
     return kept

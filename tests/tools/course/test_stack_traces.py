@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from common.text.terminal import render_plain
 from dts_tools.course.programs import Program
 
 EXCEPTION = "org.springframework.data.redis.RedisConnectionFailureException: Unable to connect to Redis"
@@ -41,6 +40,7 @@ def test_the_exception_and_its_cause_are_shown(tmp_path: Path, frame: str) -> No
     "own",
     [
         "\tat Agent.main(Agent.java:8)",
+        "\tat api.App.<init>(App.java:5) ~[!/:1.0]",
         "\tat Agent.<clinit>(Agent.java:8)",
         "\tat com.example.Api.lambda$submit$0(Api.java:31) ~[classes/:na]",
         "\tat org.example.Api.submit(Api.java:31) [classes/:na]",
@@ -53,12 +53,8 @@ def test_each_exception_is_shown_with_its_first_frame_in_the_students_code(tmp_p
         own,
         "\tat Main.main(Main.java:3)",
     ]
-    assert printed(tmp_path, [EXCEPTION, *frames, CAUSE, *frames]) == [
-        EXCEPTION,
-        render_plain(own),
-        CAUSE,
-        render_plain(own),
-    ]
+    shown = own.replace("\t", "  ")
+    assert printed(tmp_path, [EXCEPTION, *frames, CAUSE, *frames]) == [EXCEPTION, shown, CAUSE, shown]
 
 
 def test_a_sentence_that_begins_like_a_frame_is_shown(tmp_path: Path) -> None:
