@@ -85,7 +85,7 @@ class Snapshot:
         parent = self.folder / COPIES
         parent.mkdir(exist_ok=True)
         # A Java project ignores target/ and *.jar, so a hand-in by git would lose the jar.
-        (parent / GIT_IGNORE).write_text("!*\n")
+        (parent / GIT_IGNORE).write_text("!target/\n!*.jar\n")
         with tempfile.TemporaryDirectory(prefix=".", dir=parent, ignore_cleanup_errors=True) as hidden:
             new = Path(hidden, "new")
             shutil.copytree(self.path, new)

@@ -14,7 +14,7 @@ COPIES = "passed"
 STEPS = "passed-steps.txt"
 """The file in a copy that lists the steps which it has passed. It gives no points."""
 GIT_IGNORE = ".gitignore"
-"""A copy has no such file, because it would overrule the one that makes git keep all of `COPIES`."""
+"""A copy has no such file, because it would overrule the one that makes git keep the jars in `COPIES`."""
 _CACHES = ("__pycache__", "__MACOSX")
 
 

@@ -91,6 +91,7 @@ MOVED = {
     "tasks#retry-many-tasks": "tasks#reasons",
     "tasks#when-its-agent-is-unreachable": "agents#outages",
     "teaching#frequent-questions": "teaching#when-a-student-is-stuck",
+    "teaching.zh-CN#检查全班的作业": "teaching.zh-CN#检查全班的练习",
     "teaching.zh-CN#常见问题": "teaching.zh-CN#学生卡住时",
     "teaching.zh-CN#第-1-阶段一个-agent": "teaching.zh-CN#第-1-阶段一个执行节点",
     "teaching.zh-CN#第-2-阶段多个-agent-和一个领导者": "teaching.zh-CN#第-2-阶段多个执行节点和一个领导者",
