@@ -33,6 +33,8 @@ BUILD = ROOT / "build" / "docs"
 SOURCE = BUILD / "source"
 FILES = ("*.md", "LICENSE", "docs/**/*.md", "docs/images/*", "stage*_*/README*.md", "dts_client/README.md")
 DEMO_HEADING = re.compile(r"^## .*(demo|演示)\n", re.MULTILINE)
+SOURCE_LINK = re.compile(r"\]\(\.\./([\w/]+\.py)\)")
+"""A link from a page in docs/ to a source file."""
 
 MERMAID_VERSION = "12.4.0"
 MERMAID_SHA512 = "cII7fR5OzFkskAY3AYYOR7q0Hk3ZFEZS4Gu3h5tSxgHnOpoyhpzYScPUifyOx2voCuIGpjkQKPJ2NxjTiozXKQ=="
@@ -80,9 +82,12 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
         stage = int(found[1]) if (found := re.match(r"stage(\d)_", name)) else 0
         if stage in VERSIONS:
             for file in named_files(ROOT, text):
-                (source / file).parent.mkdir(parents=True, exist_ok=True)
-                (source / f"{file}.md").write_text(source_page(ROOT, file), encoding="utf-8")
+                _add_source_page(source, file)
             text = with_code(ROOT, stage, text, load("dts_tools.manual", language))
+        if page.parent.name == "docs":
+            for file in SOURCE_LINK.findall(text):
+                _add_source_page(source, file)
+            text = SOURCE_LINK.sub(r"](../\1.md)", text)
         if stage:
             text = with_excerpts(text, reading_guide(stage, language))
         if stage or name.startswith(("README.", "docs/teaching.", "docs/index.")):
@@ -93,6 +98,11 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
         if language != "en":
             text = f"---\nlang: {language}\n---\n{join_lines(text)}"
         page.write_text(text, encoding="utf-8")
+
+
+def _add_source_page(source: Path, file: str) -> None:
+    (source / file).parent.mkdir(parents=True, exist_ok=True)
+    (source / f"{file}.md").write_text(source_page(ROOT, file), encoding="utf-8")
 
 
 def _demo_links(stages: Sequence[int], recorded: Collection[int], language: str, top: str) -> str:

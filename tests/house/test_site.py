@@ -107,6 +107,15 @@ def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_p
     assert "Demo 2 was not recorded" in (tmp_path / "stage2_zk/README.md").read_text()
 
 
+def test_a_link_to_a_source_file_leads_to_a_page_with_its_code(tmp_path: Path) -> None:
+    page = tmp_path / "docs/page.md"
+    page.parent.mkdir()
+    page.write_text("See [the providers](../common/rpc/providers.py).")
+    extend_pages(tmp_path, recorded=[])
+    assert page.read_text() == "See [the providers](../common/rpc/providers.py.md)."
+    assert "def register_provider" in (tmp_path / "common/rpc/providers.py.md").read_text()
+
+
 @pytest.mark.parametrize(("language", "name"), [("en", "README.md"), ("zh-CN", "README.zh-CN.md")])
 def test_the_readmes_get_the_excerpts_of_dts_read(tmp_path: Path, language: str, name: str) -> None:
     for readme in ROOT.glob(f"stage*_*/{name}"):
