@@ -38,6 +38,8 @@ def test_a_copy_has_the_programs_but_no_libraries_caches_or_other_copies(tmp_pat
     assert files == {"agent.py", "learn.toml", "out/debug/agent", "target/a.jar", "passed-steps.txt"}
 
 
+@pytest.mark.long
+@pytest.mark.needs("git")
 def test_git_keeps_the_jar_of_a_copy_although_the_project_ignores_jars(tmp_path: Path) -> None:
     _write(tmp_path, ".gitignore", text="target/\n*.jar\n.env\n")
     _write(tmp_path, ".env")
