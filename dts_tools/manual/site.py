@@ -85,9 +85,7 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
                 _add_source_page(source, file)
             text = with_code(ROOT, stage, text, load("dts_tools.manual", language))
         if page.parent.name == "docs":
-            for file in SOURCE_LINK.findall(text):
-                _add_source_page(source, file)
-            text = SOURCE_LINK.sub(r"](../\1.md)", text)
+            text = _with_source_pages(source, text)
         if stage:
             text = with_excerpts(text, reading_guide(stage, language))
         if stage or name.startswith(("README.", "docs/teaching.", "docs/index.")):
@@ -98,6 +96,13 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
         if language != "en":
             text = f"---\nlang: {language}\n---\n{join_lines(text)}"
         page.write_text(text, encoding="utf-8")
+
+
+def _with_source_pages(source: Path, text: str) -> str:
+    """Make a page for each source file that a text links, and return the text with links to those pages."""
+    for file in SOURCE_LINK.findall(text):
+        _add_source_page(source, file)
+    return SOURCE_LINK.sub(r"](../\1.md)", text)
 
 
 def _add_source_page(source: Path, file: str) -> None:
