@@ -40,7 +40,8 @@ class StepResult:
 
 def headline(verdict: StepResult, texts: Texts) -> str:
     """Return the mistake in a sentence or two, or '' if there is none."""
-    wrong, name = verdict.wrong, verdict.lesson.step.name
+    wrong = verdict.wrong
+    name = verdict.lesson.step.name
     if wrong is None:
         return ""
     ids = [f"{name}.{wrong.claim}.wrong", f"program.{wrong.claim}"]

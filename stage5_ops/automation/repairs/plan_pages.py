@@ -73,7 +73,7 @@ def _asked_selection(visit: PageRequest) -> _Selection:
     nights = [day for day in days if "/" not in day]
     table = StoreDays.on(visit.context.service)
     pieces += table.day_choices(cells) if cells else []
-    # Who comes from a whole night has not seen yet why its runs are missing.
+    # The runs of a whole night get no extra tick, because the person has not yet seen why they are missing.
     of_nights = table.day_choices(nights) if nights else []
     return _Selection(
         jobs=request.values.getlist("job"),
