@@ -5,8 +5,6 @@ import pytest
 from dts_client import Client
 from tests.client.backend import ApiBackend
 
-pytestmark = pytest.mark.long
-
 PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 

@@ -11,8 +11,6 @@ import pytest
 from dts_client import bundle_format
 from dts_client.bundle_format import MAX_FILES, MAX_UNPACKED, Entry, InvalidBundle, Reader, bundle_id, pack
 
-pytestmark = pytest.mark.long
-
 
 def entry(path: str, data: bytes = b"") -> Entry:
     return Entry(path, len(data), hashlib.sha256(data).hexdigest(), False)

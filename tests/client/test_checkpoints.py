@@ -11,8 +11,6 @@ from dts_client.testing import LocalTasks
 from dts_tools.cli.views.progress import progress_cell
 from tests.support.doc_pages import ROOT
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize(
     ("text", "fraction"),

@@ -15,8 +15,6 @@ from dts_client.errors import BadSetting, NotAllowed, SessionEnded, Unanswered, 
 from dts_client.http import Document, Http, Refused
 from dts_tools.lab.ports import LOOPBACK
 
-pytestmark = pytest.mark.long
-
 WITHIN = 60
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n{}\n\r\n"

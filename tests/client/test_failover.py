@@ -12,8 +12,6 @@ from dts_client.errors import Unavailable
 from dts_client.http import Http
 from dts_tools.lab.ports import LOOPBACK, free_ports
 
-pytestmark = pytest.mark.long
-
 
 class SkippingClock:
     now = 0.0

@@ -1,10 +1,6 @@
 """What a program imports from `dts_client` itself."""
 
-import pytest
-
 import dts_client
-
-pytestmark = pytest.mark.long
 
 
 def test_everything_that_it_offers_can_be_imported_from_the_package() -> None:

@@ -1,11 +1,7 @@
 """Notifications by the light client."""
 
-import pytest
-
 from dts_client import Client
 from tests.client.backend import ApiBackend
-
-pytestmark = pytest.mark.long
 
 
 def test_a_program_tests_a_receiver_and_lists_what_was_sent(backend: ApiBackend) -> None:

@@ -1,11 +1,7 @@
 """Several receivers and their headers, by the light client and the REST API."""
 
-import pytest
-
 from dts_client import Client
 from tests.client.backend import ApiBackend
-
-pytestmark = pytest.mark.long
 
 HOOK = {"url": "https://example.com/hook", "headers": {"Authorization": "Bearer hunter2"}}
 SHOWN = [{"url": "mailto:ops@example.com"}, HOOK | {"headers": {"Authorization": "***"}}]

@@ -18,8 +18,6 @@ from dts_tools.lab.ports import LOOPBACK
 from tests.stage5.agents.joined.proxies import ConnectProxy, ReverseProxy
 from tests.support.certificates import create_certificate
 
-pytestmark = pytest.mark.long
-
 
 @dataclass
 class Network:

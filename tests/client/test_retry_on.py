@@ -17,8 +17,6 @@ from django.db import OperationalError
 from dts_client.outcomes import raised
 from dts_tools.lab.ports import LOOPBACK
 
-pytestmark = pytest.mark.long
-
 
 class MayBeChargedError(Exception):
     pass

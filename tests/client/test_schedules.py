@@ -8,8 +8,6 @@ import pytest
 from dts_client import Client, MistakeWarning, Refused
 from tests.client.backend import ApiBackend
 
-pytestmark = pytest.mark.long
-
 
 def test_schedules_can_be_created_paused_and_run(backend: ApiBackend) -> None:
     with Client(backend.url) as dts:

@@ -10,8 +10,6 @@ import pytest
 from dts_client import Query
 from dts_client.errors import InvalidTask
 
-pytestmark = pytest.mark.long
-
 BERLIN = ZoneInfo("Europe/Berlin")
 SUMMER = datetime(2099, 7, 1, 8, tzinfo=BERLIN)
 NAIVE = SUMMER.replace(tzinfo=None)

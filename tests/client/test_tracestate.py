@@ -6,8 +6,6 @@ from dts_client import Client
 from tests.client.backend import ApiBackend
 from tests.client.test_audit import PARENT
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize(
     ("given", "stored"),

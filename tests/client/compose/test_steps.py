@@ -14,8 +14,6 @@ from dts_client.errors import InvalidTask
 from dts_client.fields import job_document, schedule_document, task_document, workflow_document
 from tests.client.compose.shop import numbers, pair, scale
 
-pytestmark = pytest.mark.long
-
 
 def tasks_of(step: object) -> Any:
     return workflow_document({"tasks": step})["tasks"]

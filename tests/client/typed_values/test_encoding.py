@@ -41,8 +41,6 @@ from dts_client.marks import plain
 from dts_client.outcomes import Refused, arguments, returned
 from tests.client.typed_values.orders import Order, Point, RushOrder, State
 
-pytestmark = pytest.mark.long
-
 if TYPE_CHECKING:
     pass
 

@@ -3,12 +3,8 @@
 from collections.abc import Callable
 from html.parser import HTMLParser
 
-import pytest
-
 from dts_tools.bench.html_report import render_html
 from dts_tools.bench.measurements import BenchmarkReport, Measurement, Series
-
-pytestmark = pytest.mark.long
 
 HOSTILE = "<script>alert('x')</script>\" onload=\"x & <b>"
 VOID = {"meta", "rect", "line", "circle", "polyline"}

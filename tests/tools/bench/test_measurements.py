@@ -8,8 +8,6 @@ import pytest
 from dts_tools.bench.html_report import format_ratio
 from dts_tools.bench.measurements import BenchmarkReport, Measurement, Series, number, quantile
 
-pytestmark = pytest.mark.long
-
 
 def test_a_series_has_a_median_and_a_range() -> None:
     series = Series((3.0, 1.0, 2.0, 10.0))

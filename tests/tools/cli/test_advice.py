@@ -9,8 +9,6 @@ from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
 from tests.client.test_client import responding, serve  # noqa: F401  # a fixture
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize(
     ("status", "code", "exit_code", "advice"),

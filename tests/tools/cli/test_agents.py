@@ -10,8 +10,6 @@ from common.store.leases import Leases
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
-pytestmark = pytest.mark.long
-
 
 def arrive(dts: Dts, name: str) -> Leases:
     leases = Leases(dts.place.redis, dts.place.store.keys)

@@ -12,8 +12,6 @@ import pytest
 from dts_tools.output import console
 from dts_tools.output.console import Cell
 
-pytestmark = pytest.mark.long
-
 HOSTILE = "\x1b[31mred\x1b[0m [bold]b[/] \x07\t\u202eevil\x9b1m\udcff\r\nend"
 
 

@@ -7,7 +7,7 @@ import pytest
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("dts", ["store"], indirect=True)]
+pytestmark = pytest.mark.parametrize("dts", ["store"], indirect=True)
 
 
 def add_dead_letter(dts: Dts, *letters: str) -> None:

@@ -8,8 +8,6 @@ from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.system.pages.fields import submission_of
 from tests.tools.cli.conftest import Dts
 
-pytestmark = pytest.mark.long
-
 FILE = "workflowId: 1.10\ntasks:\n  a: {content: x, timeout: 5m}\n  b: {content: y, needs: a, env: {PORT: 80}}\n"
 
 

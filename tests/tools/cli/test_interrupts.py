@@ -14,7 +14,7 @@ from dts_tools.cli.views.cluster import signals_as_interrupt
 from dts_tools.lab.until import until
 
 # The usual time limit of tests needs SIGALRM, as the code under test does.
-pytestmark = [pytest.mark.long, pytest.mark.timeout(method="thread")]
+pytestmark = pytest.mark.timeout(method="thread")
 
 
 class Finalizer:

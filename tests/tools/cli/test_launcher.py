@@ -11,8 +11,6 @@ from common.executors.launch.compiled import compiled_file, load_compiled
 from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture(autouse=True)
 def _empty_cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

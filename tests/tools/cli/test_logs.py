@@ -12,8 +12,6 @@ from tests.support.loud_attempt import LoudAttempt
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def failed_once(dts: Dts, agent: FakeAgent) -> Dts:

@@ -10,8 +10,6 @@ from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
 from tests.support.servers import SharedDatabase
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def url(redis_at: SharedDatabase, monkeypatch: pytest.MonkeyPatch) -> str:

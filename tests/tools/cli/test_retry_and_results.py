@@ -9,8 +9,6 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
-pytestmark = pytest.mark.long
-
 FILE = "{workflowId: wf, tasks: {a: {content: x}, b: {content: x, needs: a}}}"
 
 

@@ -28,8 +28,6 @@ from dts_tools.cli.interrupts import interrupt
 from dts_tools.cli.root import OWN, SECTIONS, RootGroup, help_command, root
 from dts_tools.output.exit_codes import ExitCode
 
-pytestmark = pytest.mark.long
-
 DTS = Path(sys.executable).with_name("dts")
 
 
@@ -243,6 +241,7 @@ STREAMS = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("words", "code", "message"), STREAMS)
 def test_closed_or_full_streams_cause_no_crash(words: str, code: ExitCode, message: str) -> None:
     environ = {**os.environ, "DTS_REDIS_URL": "redis://127.0.0.1:1"}

@@ -9,8 +9,6 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.stage5.projects import add_projects
 from tests.tools.cli.conftest import Dts
 
-pytestmark = pytest.mark.long
-
 FILE = """
 scheduleId: nightly
 cron: 30 2 * * *

@@ -5,8 +5,6 @@ import pytest
 from dts_tools.cli.errors import report_error
 from dts_tools.output.exit_codes import ExitCode
 
-pytestmark = pytest.mark.long
-
 
 def test_a_stack_trace_contains_no_secrets(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     monkeypatch.setenv("DTS_API_TOKEN", "geheim-1")

@@ -22,8 +22,6 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
-pytestmark = pytest.mark.long
-
 
 def only_task(dts: Dts) -> Task:
     (task,) = dts.place.store.page().tasks
@@ -355,6 +353,7 @@ def test_follow_prints_the_output_of_all_attempts_live(dts: Dts, agent: FakeAgen
     assert result.stderr.splitlines()[:2] == ["task t1", "attempt 2"]
 
 
+@pytest.mark.long
 def test_waiting_survives_a_short_outage(dts: Dts, agent: FakeAgent) -> None:
     def goes() -> None:
         dts.server.connected = False

@@ -9,8 +9,6 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
-pytestmark = pytest.mark.long
-
 
 def submit(dts: Dts, *ids: str) -> None:
     for task_id in ids:

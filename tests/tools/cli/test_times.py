@@ -5,8 +5,6 @@ import pytest
 from common.text.timestamps import seconds_between
 from dts_tools.cli.views.times import ago, format_duration
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize(
     ("seconds", "text"),

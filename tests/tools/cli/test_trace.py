@@ -15,8 +15,6 @@ from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 from tests.tools.cli.test_console import on_a_terminal
 
-pytestmark = pytest.mark.long
-
 DAY = "2026-11-24T06:42"
 HOSTILE = "\x1b[31mred\x1b[0m \u202eevil\x9b1m"
 

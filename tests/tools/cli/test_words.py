@@ -11,8 +11,6 @@ from dts_tools.cli.words import ADVICE, BORROWED, OPTION_ADVICE
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.test_root import COMMANDS
 
-pytestmark = pytest.mark.long
-
 SAME = {
     # These were the names in earlier releases.
     **{f"{group} show": f"{group} get" for group in ("job", "schedule", "calendar", "project", "dlq")},

@@ -10,8 +10,6 @@ from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.lab.stages import stage as load_stage
 from tests.support.doc_pages import ROOT
 
-pytestmark = pytest.mark.long
-
 PAGES = {"en": "teaching.md", "zh-CN": "teaching.zh-CN.md"}
 ROW = re.compile(r"^\| (\d+)–(\d+) \| (.+?) \| .+? \| (.+) \|$", re.MULTILINE)
 each_stage = pytest.mark.parametrize("stage", STAGES)

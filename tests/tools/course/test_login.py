@@ -13,8 +13,6 @@ from dts_tools.course.same_user import from_same_user
 from dts_tools.course.servers import private_servers
 from dts_tools.lab.ports import LOOPBACK
 
-pytestmark = pytest.mark.long
-
 NOBODY = 65534
 
 

@@ -9,8 +9,6 @@ from dts_tools.course.expectations import Expectation
 from dts_tools.course.servers import Servers
 from dts_tools.course.student_programs import CheckFailed
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def trial(redis_only: Servers, tmp_path: Path) -> CheckRun:

@@ -11,8 +11,6 @@ import pytest
 from dts_tools.course.same_user import from_same_user
 from dts_tools.lab.ports import LOOPBACK
 
-pytestmark = pytest.mark.long
-
 
 def test_the_programs_of_the_student_are_searched_before_others(monkeypatch: pytest.MonkeyPatch) -> None:
     searched: list[int] = []

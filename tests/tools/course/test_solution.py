@@ -11,8 +11,6 @@ from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.solution import changes, save
 from dts_tools.course.terminal.course import CourseSession
 
-pytestmark = pytest.mark.long
-
 
 def test_each_step_has_a_program_for_each_role_and_changes_one() -> None:
     for one in lessons():

@@ -12,8 +12,6 @@ from dts_tools.course.servers import Servers
 from dts_tools.course.stage3.formats import REPORT
 from dts_tools.course.student_programs import CheckFailed
 
-pytestmark = pytest.mark.long
-
 BEGAN = StatusUpdate("agent-1", "9d3e", 1, [StartedAttempt(Attempt("pay", 1, "agent-1", "9d3e"), 0)]).encode()
 
 

@@ -12,8 +12,6 @@ from dts_tools.cli.commands.learn import learn
 from dts_tools.course.starters import translated
 from tests.support.doc_pages import ROOT
 
-pytestmark = pytest.mark.long
-
 COURSE = ROOT / "dts_tools/course"
 STARTERS = sorted(
     file

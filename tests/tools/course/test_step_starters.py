@@ -17,8 +17,6 @@ from dts_tools.course.programs import Program
 from dts_tools.course.terminal.page import StepPage
 from dts_tools.demo.engine.texts import LANGUAGES
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture(autouse=True)
 def _in_an_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

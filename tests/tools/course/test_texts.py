@@ -12,8 +12,6 @@ from dts_tools.course.course import lessons
 from dts_tools.course.source import excerpt
 from dts_tools.demo.engine.texts import LANGUAGES, Texts, load
 
-pytestmark = pytest.mark.long
-
 PACKAGES = ["dts_tools.course", *(f"dts_tools.course.stage{number}" for number in course.STAGES)]
 PLACEHOLDER = re.compile(r"\{(\w+)\}")
 ALWAYS = {"title", "why", "write", "hint", "read", "source", "show.ask", "show.end"}

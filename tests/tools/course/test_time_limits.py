@@ -7,8 +7,6 @@ import pytest
 
 from dts_tools.lab import fair_clock
 
-pytestmark = pytest.mark.long
-
 
 def test_seconds_pass_slower_while_others_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     busy = tmp_path / "loadavg"

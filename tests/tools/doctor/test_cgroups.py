@@ -9,8 +9,6 @@ import pytest
 from dts_tools.doctor.cgroups import check_cgroups
 from dts_tools.doctor.verdicts import Verdict
 
-pytestmark = pytest.mark.long
-
 NEW, OLD = "6.1.0-18-amd64", "5.10.0"
 Mount = tuple[str, str, str]
 """Mounts below the directory: path, type and options."""

@@ -10,8 +10,6 @@ from common.store import keys as documented
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace
 
-pytestmark = pytest.mark.long
-
 PLUGINS = {name: kind for module in plugin_modules("keys") for name, (kind, _) in module.KEYS.items()}
 KINDS = {
     "project:<id>:tasks:<index>": KeyKind.PLUGIN,

@@ -8,8 +8,6 @@ import pytest
 from dts_tools.doctor.proc import check_proc
 from dts_tools.doctor.verdicts import Verdict
 
-pytestmark = pytest.mark.long
-
 NO_RIGHTS, PTRACE = "0", "80000"
 OWN, FOREIGN = os.getegid(), max(os.getgroups(), default=0) + 4711
 

@@ -14,8 +14,6 @@ from dts_tools.doctor.verdicts import Verdict
 from dts_tools.lab.until import until
 from tests.support.servers import FakeRedisServer
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def store() -> TaskStore:

@@ -7,8 +7,6 @@ import pytest
 from common.domain.errors import Unavailable
 from dts_tools.lab.circuit_breaker import CircuitBreaker
 
-pytestmark = pytest.mark.long
-
 
 def test_after_a_timeout_reads_fail_at_once_until_the_server_answers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dts_tools.lab.circuit_breaker.SLOW", -1)

@@ -8,8 +8,6 @@ import pytest
 from dts_tools.lab.errors import AlreadyUp, NotUp, UnusableHome
 from dts_tools.lab.home import ClusterMember, Home, LocalClusterState, export
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def state() -> LocalClusterState:

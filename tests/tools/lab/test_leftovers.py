@@ -26,8 +26,6 @@ from dts_tools.lab.until import until
 from tests.support.task_driver import TaskDriver
 from tests.tools.doctor.conftest import NoWaitClock
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def registry() -> Iterator[MemoryRegistry]:

@@ -12,8 +12,6 @@ import pytest
 from dts_tools.lab import ports
 from dts_tools.lab.errors import NoFreePort
 
-pytestmark = pytest.mark.long
-
 
 def test_a_port_is_free_until_a_server_listens() -> None:
     port = next(ports.free_ports())

@@ -7,13 +7,9 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-import pytest
-
 from dts_tools.lab.processes import Process, end, find, marked
 from dts_tools.lab.until import until
 from tests.tools.lab.members import Run, asleep
-
-pytestmark = pytest.mark.long
 
 
 def process_of(child: "subprocess.Popen[bytes]") -> Process:

@@ -15,8 +15,6 @@ from dts_tools.lab.until import until
 from tests.support.servers import NEEDS_REDIS
 from tests.tools.lab.members import Run
 
-pytestmark = pytest.mark.long
-
 BinaryOf = Callable[[str], Path]
 
 

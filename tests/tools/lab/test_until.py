@@ -7,8 +7,6 @@ import pytest
 
 from dts_tools.lab.until import WaitTimeout, until
 
-pytestmark = pytest.mark.long
-
 
 class Agents(list[str]):
     def __bool__(self) -> bool:

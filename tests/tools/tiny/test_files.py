@@ -14,8 +14,6 @@ from dts_tools.tiny.shows import TOUR, missing, shows_of
 from dts_tools.tiny.versions import VERSIONS
 from tests.support.doc_pages import ROOT
 
-pytestmark = pytest.mark.long
-
 LIBRARIES = {"redis", "kazoo", "kafka", "flask", "rpyc"}
 FILES = sorted({program.file for version in VERSIONS.values() for program in version.programs})
 READMES = [(stage, page) for stage in VERSIONS for page in sorted(ROOT.glob(f"stage{stage}_*/README*.md"))]
@@ -29,6 +27,11 @@ def test_every_tiny_file_is_run() -> None:
 @pytest.mark.parametrize("file", FILES)
 def test_a_tiny_file_has_at_most_80_lines(file: str) -> None:
     assert len((ROOT / file).read_text().splitlines()) <= 80
+
+
+@pytest.mark.parametrize("file", ["stage1_mvp/tiny_agent.py", "examples/own_parts/sqlite_queue.py"])
+def test_a_file_of_about_50_lines_in_the_manual_has_45_to_55(file: str) -> None:
+    assert 45 <= len((ROOT / file).read_text().splitlines()) <= 55
 
 
 @pytest.mark.parametrize("file", FILES)

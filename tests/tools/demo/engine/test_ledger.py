@@ -7,8 +7,6 @@ import pytest
 from dts_tools.demo.engine.scenario import Claim, Disrupt, Gap, Scenario
 from dts_tools.lab.stages import load_stages
 
-pytestmark = pytest.mark.long
-
 LESSONS = {number: spec.scenario() for number, spec in load_stages().items() if spec.scenario}
 
 

@@ -2,7 +2,6 @@
 
 import json
 
-import pytest
 from redis import Redis
 
 from common.store.keys import Keys
@@ -14,8 +13,6 @@ from dts_tools.demo.engine.worlds import AttachedWorld
 from dts_tools.demo.probes.bus import queue_length
 from dts_tools.demo.probes.tasks import fields
 from tests.support.store_invariants import snapshot
-
-pytestmark = pytest.mark.long
 
 
 def test_looking_changes_nothing(redis: Redis, keys: Keys) -> None:

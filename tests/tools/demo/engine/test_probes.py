@@ -31,8 +31,6 @@ from dts_tools.demo.engine.snapshot import (
 from dts_tools.demo.probes import api, assignments, bus, logs, members, metrics, tasks
 from dts_tools.lab.stages import load_stages
 
-pytestmark = pytest.mark.long
-
 KEYS = Keys()
 DEAD = KEYS.dead_letters(KEYS.tasks_queue)
 NO_MESSAGES = {key: QueueSnapshot(key, 0) for key in (KEYS.tasks_queue, DEAD)}

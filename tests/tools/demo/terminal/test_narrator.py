@@ -3,7 +3,6 @@
 import io
 from dataclasses import replace
 
-import pytest
 from rich.console import Console
 from rich.text import Text
 
@@ -21,8 +20,6 @@ from dts_tools.demo.terminal.narrator import Narrator
 from dts_tools.demo.terminal.pace import KeyPace
 from dts_tools.demo.terminal.panels import Panel, Row
 from stage2_zk.scenario import SCENARIO
-
-pytestmark = pytest.mark.long
 
 PHRASES, TEXTS = load("dts_tools.demo.terminal.phrases", "en"), load(SCENARIO.texts, "en")
 OLD, NEW = 1_798_299_520_000_001, 1_798_299_520_000_007

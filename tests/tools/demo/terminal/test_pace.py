@@ -7,8 +7,6 @@ import pytest
 from dts_tools.demo.terminal.keyboard import keyboard
 from dts_tools.demo.terminal.pace import KeyPace, NoPause, Quit, ReadingPace
 
-pytestmark = pytest.mark.long
-
 
 class Keys:
     """Simulates keys, and records the waiting times."""

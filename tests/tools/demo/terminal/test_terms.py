@@ -10,8 +10,6 @@ from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.lab.stages import stage
 from tests.support.doc_pages import ROOT
 
-pytestmark = pytest.mark.long
-
 TERMS = {
     ("store", "存储"): ("also called the store", "也称为存储"),
     ("attempt", "尝试"): ("is called an attempt", "称为一次尝试"),

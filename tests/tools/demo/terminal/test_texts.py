@@ -11,8 +11,6 @@ from dts_tools.demo.engine.scenario import Claim, Gap
 from dts_tools.demo.engine.texts import LANGUAGES, Texts, language_of, load
 from dts_tools.lab.stages import load_stages
 
-pytestmark = pytest.mark.long
-
 PHRASES = "dts_tools.demo.terminal.phrases"
 TOOLS = Path(__file__).parents[4] / "dts_tools"
 PLACEHOLDER = re.compile(r"\{(\w*)\}")

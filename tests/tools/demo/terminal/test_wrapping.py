@@ -1,14 +1,11 @@
 """Text is wrapped by the rules of its language."""
 
-import pytest
 from rich.cells import cell_len
 
 from dts_tools.demo.engine.texts import load
 from dts_tools.demo.terminal.wrapping import paragraphs
 from dts_tools.lab.stages import stage
 from dts_tools.output.values import aligned, format_value
-
-pytestmark = pytest.mark.long
 
 
 def test_words_are_not_split_and_lines_fit() -> None:

@@ -28,8 +28,6 @@ from tests.tools.doctor.history.notation import (
     violations_of,
 )
 
-pytestmark = pytest.mark.long
-
 CLEAN = Leftovers()
 IDLE = AvailableAgents({"agent-1": "b1"}, room=4, slots={"agent-1": 1})
 

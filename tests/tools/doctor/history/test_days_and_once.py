@@ -9,8 +9,6 @@ from stage5_ops.automation.open_work.operations import StoreOpenWork
 from tests.stage5.automation.gaps.payouts import Payouts
 from tests.stage5.automation.jobs.flows.stepped import ANN
 
-pytestmark = pytest.mark.long
-
 ONCE = ["day", "region"]
 
 

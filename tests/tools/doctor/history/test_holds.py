@@ -1,7 +1,5 @@
 """The checker knows about restores: nothing starts during a hold, nothing is late, and epochs start again."""
 
-import pytest
-
 from dts_tools.doctor.history.holds import HoldPeriod, check_held_schedule
 from dts_tools.doctor.history.liveness import AvailableAgents
 from tests.tools.doctor.history.notation import (
@@ -16,8 +14,6 @@ from tests.tools.doctor.history.notation import (
     task,
     violations_of,
 )
-
-pytestmark = pytest.mark.long
 
 IDLE = AvailableAgents({"agent-1": "b1"}, room=4)
 

@@ -13,8 +13,6 @@ from tests.stage5.agents.ownership.conftest import Teams, start
 from tests.stage5.projects import add_projects
 from tests.support.store_clock import next_millisecond
 
-pytestmark = pytest.mark.long
-
 teams = conftest.teams
 
 

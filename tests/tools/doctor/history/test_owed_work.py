@@ -8,8 +8,6 @@ from redis import Redis
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture(params=[{"task": {"content": "./pay"}}, {"workflow": workflow({"pay": {}})}], ids=["task", "steps"])
 def flows(redis: Redis, request: pytest.FixtureRequest) -> Flows:

@@ -10,8 +10,6 @@ from tests.stage5.automation.jobs.random_runs.clock import HOUR, MovedClock
 from tests.stage5.automation.jobs.random_runs.cluster import TERM
 from tests.stage5.automation.open_work.nights import Nights
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize("paused", ["pay", "mail"])
 def test_a_run_by_hand_passes_and_an_ignored_pause_does_not(redis: Redis, paused: str) -> None:

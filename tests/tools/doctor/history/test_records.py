@@ -17,8 +17,6 @@ from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.history.records import ClientCall
 from tests.support.task_driver import TaskDriver
 
-pytestmark = pytest.mark.long
-
 
 def test_times_in_a_journal_are_converted_by_its_clock_line(tmp_path: Path) -> None:
     path = tmp_path / "journal"

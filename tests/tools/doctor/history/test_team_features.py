@@ -31,8 +31,6 @@ from tests.tools.doctor.history.notation import (
     violations_of,
 )
 
-pytestmark = pytest.mark.long
-
 ASK, BY_BOB = f"0 ask PENDING PENDING 0 until={stamp(60)}", "0.5 approve PENDING PENDING 0 by=api-1/bob"
 RETRIED = ("5 report RUNNING FAILED 1", "6 retry FAILED PENDING 1 by=api-1/cat")
 ASK_AGAIN = f"6 ask PENDING PENDING 1 until={stamp(66)}"

@@ -23,8 +23,6 @@ from tests.support.store_clock import next_millisecond
 from tests.tools.doctor.history.notation import AGAIN, DONE, DONE_AGAIN, FAILED, RUN, SUBMIT, stamp, task, violations_of
 from tests.tools.doctor.history.test_team_features import ASK, BY_OPERATOR, RETRIED, gated, in_store
 
-pytestmark = pytest.mark.long
-
 Hashes = Mapping[str, Mapping[str, str]]
 JUDGED = "0.5 judge PENDING PENDING 0"
 OLD, NEW = {"createdAt": stamp(0)}, {"createdAt": stamp(500)}

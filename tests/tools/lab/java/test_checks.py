@@ -9,8 +9,6 @@ from dts_tools.lab.servers.java import runtime
 from dts_tools.lab.servers.java.checks import check_java
 from dts_tools.lab.servers.java.jars import Jar, all_jars
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

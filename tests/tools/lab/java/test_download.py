@@ -14,8 +14,6 @@ from dts_tools.lab.servers.java.download import TRIES, download
 from dts_tools.lab.servers.java.maven import Repository
 from tests.tools.lab.java.repository import CONTENT, RemoteRepository, jar_of
 
-pytestmark = pytest.mark.long
-
 JAR = jar_of()
 PATH = f"/maven2/{JAR.path}"
 

@@ -7,8 +7,6 @@ import pytest
 from common.domain.errors import BadSetting
 from dts_tools.lab.servers.java.maven import CENTRAL, Maven, Repository, covers, settings_files
 
-pytestmark = pytest.mark.long
-
 HEAD = '<?xml version="1.0"?>\n<settings xmlns="http://maven.apache.org/SETTINGS/1.2.0">'
 
 

@@ -8,8 +8,6 @@ from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.servers.java import runtime
 from dts_tools.lab.servers.java.runtime import Java, find_java
 
-pytestmark = pytest.mark.long
-
 
 def java(folder: Path, version: str, *, release: bool = True) -> Path:
     """A fake Java in its own folder, which reports its version in a file or when it is started."""
