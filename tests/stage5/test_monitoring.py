@@ -21,6 +21,9 @@ pytestmark = pytest.mark.long
 
 FILES = ROOT / "stage5_ops" / "monitoring"
 RUNBOOKS = ROOT / "docs" / "runbooks.md"
+TROUBLESHOOTING = ROOT / "docs" / "troubleshooting.md"
+PROBLEM_LINK = re.compile(r"\(troubleshooting\.md#([\w-]+)\), which describes this fault")
+"""The link with which the runbook of an alert leaves the description to a kind of problem."""
 RULES = [rule for group in yaml.safe_load((FILES / "alerts.yml").read_text())["groups"] for rule in group["rules"]]
 NAMES = [str(rule["alert"]) for rule in RULES]
 
@@ -86,14 +89,25 @@ def test_the_runbooks_have_a_section_for_each_alert_in_order() -> None:
     for name, rule in zip(NAMES, RULES, strict=True):
         text = sections[name]
         parts = re.findall(r"^\*\*(\w+)\.\*\* ", text, re.MULTILINE)
-        is_a_problem = any(f"(troubleshooting.md#{kind})" in text for kind in ProblemKind)
+        if PROBLEM_LINK.search(text):
+            assert parts == ["Do"], name
+            continue
         counts_past_events = name == "TasksGivenUp" or ("for" not in rule and "m])" in rule["expr"])
-        expected = ["Means", "Do"] if is_a_problem else ["Means", "Look", "Do"]
+        expected = ["Means", "Look", "Do"]
         assert parts == ([*expected, "Clears"] if counts_past_events else expected), name
 
 
 def test_each_kind_of_problem_has_its_section() -> None:
-    assert set(ProblemKind) <= set(sections((ROOT / "docs" / "troubleshooting.md").read_text()))
+    assert set(ProblemKind) <= set(sections(TROUBLESHOOTING.read_text()))
+
+
+def test_an_alert_that_is_also_a_problem_links_to_the_one_section_that_names_it() -> None:
+    runbooks = sections(RUNBOOKS.read_text())
+    problems = sections(TROUBLESHOOTING.read_text())
+    for name in NAMES:
+        linked = PROBLEM_LINK.findall(runbooks[name.lower()])
+        assert linked == [kind for kind in ProblemKind if f"`{name}`" in problems[kind]], name
+    assert PROBLEM_LINK.findall(runbooks["noleader"]) == ["no-leader"]
 
 
 def test_no_metric_has_a_label_with_unlimited_values() -> None:
