@@ -112,7 +112,6 @@ def _draw_details(old: "StageSpec", new: "StageSpec", found: "StageDiff", langua
 
     from dts_tools.demo.engine.purposes import translated_purposes
     from dts_tools.demo.engine.texts import load
-    from dts_tools.lab.stages import load_stages
 
     def heading(text: str) -> None:
         page.print()
@@ -123,8 +122,7 @@ def _draw_details(old: "StageSpec", new: "StageSpec", found: "StageDiff", langua
     heading(phrases("diff.wires"))
     page.print(_wiring_table(old, new, found, phrases))
     heading(phrases("diff.files", files=len(found.files), lines=sum(file.lines for file in found.files)))
-    purposes = translated_purposes((spec.package for spec in load_stages().values()), language)
-    page.print(_files_table(found, phrases, purposes))
+    page.print(_files_table(found, phrases, translated_purposes(language)))
     heading(f"diff -u {old.package}/__main__.py {new.package}/__main__.py")
     for line in found.diff:
         page.print(Text(line, style=_style(line)), soft_wrap=True)

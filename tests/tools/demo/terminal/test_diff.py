@@ -138,7 +138,7 @@ def test_an_unknown_stage_is_answered_with_the_existing_ones(diff: Callable[...,
 @pytest.mark.parametrize("number", [2, 3, 4, 5])
 def test_each_new_file_of_a_stage_is_described_in_chinese(number: int) -> None:
     known = list(load_stages().values())
-    purposes = translated_purposes((spec.package for spec in known), "zh-CN")
+    purposes = translated_purposes("zh-CN")
     added = diff_stages(stage(str(number - 1)), stage(str(number)), known).files
     assert added
     assert [file.path for file in added if described_as(file.path, purposes) not in purposes] == []
