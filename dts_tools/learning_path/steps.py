@@ -12,7 +12,7 @@ COMMANDS: dict[Activity, str] = {
     "course": "dts learn start",
     "read": "dts read",
 }
-"""The activities of every stage, in order. Each command takes the number of the stage."""
+"""The activities of a stage, in order; stage 5 has no tiny version. Each command takes the number of the stage."""
 
 
 @dataclass(frozen=True, slots=True)
