@@ -27,9 +27,9 @@ from stage1_mvp.agent.safety.spooler import Spooler
 from stage1_mvp.agent.tuning.thread_pool import ThreadPool
 
 BATCHING_TIMEOUT = 0.0
-"""A report no longer waits for further results."""
+"""Has no effect: a report doesn't wait for further results."""
 MORE_SLOTS_TIMEOUT = 0.0
-"""A claim no longer waits for further free slots."""
+"""Has no effect: a claim doesn't wait for further free slots."""
 
 T = TypeVar("T")
 

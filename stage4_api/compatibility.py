@@ -1,4 +1,4 @@
-"""Names of earlier versions that dts itself no longer uses."""
+"""Names of earlier versions that dts itself doesn't use."""
 
 from common.service.store_service import all_operations
 
