@@ -12,10 +12,13 @@ from redis import Redis
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.features.audit.entry import AuditEntry
+from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 from dts_tools.doctor.history.client_log import ClientLog
 from dts_tools.lab.until import until
 from tests.chaos.__main__ import chaos
+from tests.chaos.audit import audit_problems
 from tests.chaos.faults import FaultKind, FaultLoop, InjectedFault
 from tests.chaos.leaks import file_contents, find_leaks, store_contents
 from tests.chaos.load import Load
@@ -61,6 +64,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
         "calls",
         "messages",
         "output",
+        "audit",
         "repairs",
         "once",
     )
@@ -156,6 +160,15 @@ def test_recovery_is_measured_by_a_task_that_was_submitted_after_the_fault() -> 
     fault = InjectedFault(FaultKind("redis", "kill"), "redis", 10, 12)
     assert list(_recoveries([(9, 30), (11, 12.5), (12.5, 15), (13, 14.5), (14, 0)], [fault])) == [2.5]
     assert list(_recoveries([(9, 30)], [fault])) == []
+
+
+def test_a_missing_and_a_doubled_audit_entry_are_found(redis: Redis) -> None:
+    store = TaskStore(redis)
+    store.audit([AuditEntry("task.submit", ["once", "twice"]), AuditEntry("task.submit", ["twice"])])
+    assert list(audit_problems(store, ["once", "twice", "never"])) == [
+        "task twice has 2 entries in the audit log",
+        "task never has 0 entries in the audit log",
+    ]
 
 
 def test_the_search_finds_a_secrets_value_and_says_if_it_saw_nothing(redis: Redis, tmp_path: Path) -> None:

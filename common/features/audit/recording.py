@@ -2,25 +2,30 @@
 
 import logging
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, TypeVar
 
 from redis.exceptions import RedisError
 
 from common.clock import Clock
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, Unanswered
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import NO_FOLLOWERS, AuditEntry
-from common.features.audit.store import AuditOperations
+from common.features.audit.store import AuditOperations, encode_entries
 from common.process.logs import request
+from common.store.script_entries import ScriptEntries, offered_entries
 from common.text.timestamps import from_seconds
+
+T = TypeVar("T")
 
 audit_log = logging.getLogger("dts.audit")
 
 MOST_LATE = 10_000
 """How many entries to keep in memory while none can be written. Older ones are dropped first."""
+ALL_NEW_WORK = ""
+"""Stands for the ids of all tasks or workflows that a change creates."""
 
 
 def is_new(result: object) -> bool:
@@ -41,6 +46,11 @@ class Audited:
     """The name of the parameter that says why the change is made; '' if the operation has none."""
     options: Callable[[Any], Sequence[str]] = field(default=lambda _: (), kw_only=True)
     """Returns the `options` of the entry, from the first argument."""
+    before_new_ids: Callable[[Any], Sequence[str]] | None = field(default=None, kw_only=True)
+    """For an operation that creates tasks or a workflow. The script that stores them then adds the entry too.
+
+    Returns the ids that the entry names before the new ones, from the first argument.
+    """
 
     def without_followers(self) -> "Audited":
         """Stage 5: return what the same operation records if it starts no followers."""
@@ -48,12 +58,41 @@ class Audited:
 
 
 class AuditRecorder:
-    """Writes entries to the audit log, and never raises. Entries that can't be written follow with the next ones."""
+    """Writes entries to the audit log. That never fails: entries that can't be written follow with the next ones."""
 
     def __init__(self, store: AuditOperations, clock: Clock) -> None:
         self._store, self._clock = store, clock
         self._lock = threading.Lock()
         self._late: list[AuditEntry] = []
+
+    def record_change(
+        self,
+        change: Callable[[], T],
+        *,
+        entries_for: Callable[[T], Sequence[AuditEntry]],
+        if_unanswered: Callable[[], Sequence[AuditEntry]] = tuple,
+        for_new_work: Mapping[str, AuditEntry] | None = None,
+    ) -> T:
+        """Make a change, record it, and return its result. Raises the errors of `change`. Internal.
+
+        If the change creates tasks or a workflow, pass `for_new_work`. It maps their ids, or ALL_NEW_WORK, to entries.
+        The script that creates them appends the new ids, and stores these entries in the same step.
+        If no script does that, the entries that `entries_for` makes of the result are written after the change.
+        """
+        offer = ScriptEntries(encode_entries(for_new_work)) if for_new_work else None
+        token = offered_entries.set(offer)
+        try:
+            result = change()
+        except Unanswered:
+            if not (offer and offer.is_taken):
+                # The change may have been made.
+                self.later(if_unanswered())
+            raise
+        finally:
+            offered_entries.reset(token)
+        # Also without entries: those of an earlier call may be unwritten.
+        self.record([] if offer and offer.is_taken else entries_for(result))
+        return result
 
     def record(self, entries: Sequence[AuditEntry]) -> None:
         """Write entries, and those that could not be written before."""

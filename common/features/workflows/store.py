@@ -48,6 +48,7 @@ from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
 from common.store.progress import PROGRESS_FIELDS, decode_stored_progress
 from common.store.reasons import decode_refusal
+from common.store.script_entries import return_unwritten_entries, take_entries
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase
 from common.transports.redis.client import redis_errors
@@ -194,9 +195,11 @@ class WorkflowOperations(TaskWriter):
             return Submitted(workflow_id, Answer.SAME)
         shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         shared += [keys.workflows, keys.task_prefix, keys.workflow_prefix]
-        answer, found, *why = self._scripts.call(
-            "workflow", actor, shared, [self.pending_bound, self.run_budget, *args]
+        reply = self._scripts.call(
+            "workflow", actor, shared, [self.pending_bound, self.run_budget, take_entries(), *args]
         )
+        return_unwritten_entries([reply])
+        answer, found, *why = reply
         return Submitted(found, within_budget(answer, self.run_budget), decode_refusal(answer, *why))
 
     def workflow_args(self, workflow_id: str, workflow: Workflow) -> list[Any]:

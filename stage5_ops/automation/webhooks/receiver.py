@@ -14,7 +14,7 @@ from common.domain.errors import AlreadyDone, InvalidJob, Rejected, Unavailable
 from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import REFUSED
-from common.features.audit.recording import AuditRecorder, audit_entry
+from common.features.audit.recording import ALL_NEW_WORK, AuditRecorder, audit_entry
 from common.features.stage5.jobs.once import obstacle_of
 from common.features.stage5.jobs.repeat import repeat_text
 from common.process.failpoints import failpoint
@@ -22,6 +22,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import id_of, in_sequence, phrase
 from dts_client.webhooks import GITEE
 from stage5_ops.access.secrets.store import SecretError, SecretStore
+from stage5_ops.automation.jobs.documents import Started
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.starting import INVALID, TRIES, JobStarter, Start
@@ -147,7 +148,7 @@ class HookReceiver:
 
     def _start(self, start: Start, hook: Hook, request: str) -> Details | None:
         try:
-            run = self._starter.start(start)
+            run = self._start_and_audit(start)
         except AlreadyDone as refusal:
             return _already_done(refusal)
         except Rejected as error:
@@ -164,6 +165,17 @@ class HookReceiver:
             return _failed(INVALID_PARAMS, _invalid(hook, run["problems"]))
         return _failed("QUEUE_FULL", run.get("quota", _FULL)) if run["answer"] == Answer.FULL else None
 
+    def _start_and_audit(self, start: Start) -> Started:
+        if not self._recorder:
+            return self._starter.start(start)
+        entry = audit_entry("job.run", [start.job_id], start.by)
+        whole_entry = replace(entry, ids=[start.job_id, start.run_id])
+        return self._recorder.record_change(
+            lambda: self._starter.start(start),
+            entries_for=lambda run: [whole_entry] if run["answer"] == Answer.OK else [],
+            for_new_work={ALL_NEW_WORK: entry},
+        )
+
     def _settle(self, start: Start, run: RunRef, request: str) -> Details:
         answer = self._hooks.settle(start.job_id, start.digest, request, run)
         if answer is Answer.CONFLICT:
@@ -171,8 +183,6 @@ class HookReceiver:
             return {"outcome": Outcome.REPEATED, "reason": reason, **cast(Details, run.document())}
         if answer is Answer.OK:
             log.info("%s started as a run of %s by %s", start.run_id, start.job_id, start.by)
-            if self._recorder:
-                self._recorder.record([audit_entry("job.run", [start.job_id, start.run_id], start.by)])
         return {"outcome": Outcome.STARTED, "reason": None, **cast(Details, run.document())}
 
     def _refuse(self, arrival: Arrival, hook: Hook | None, why: str, *, answer: str) -> Details:

@@ -36,7 +36,7 @@ from tests.chaos.redundant.submitters import Submitters
 from tests.chaos.redundant.system import System
 from tests.chaos.redundant.three_servers import ThreeServers
 from tests.chaos.redundant.work import LongTasks, Probes
-from tests.chaos.run import MAX_LOST, Plan, save_faults, save_records, selected_kinds, with_loud_tasks
+from tests.chaos.run import MAX_LOST, Plan, save_faults, save_records, selected_kinds, with_audit_log, with_loud_tasks
 from tests.chaos.verdict import FeatureVerdict, Verdict, check_run
 from tests.support.journal import Journal
 from tests.support.queue_client import QueueClient
@@ -100,6 +100,7 @@ class RedundantRun:
                 FeatureVerdict("repeats", REPEATS, verdict.tasks, list(_repeats(store, journal, injected))),
             ]
             verdict = with_loud_tasks(replace(verdict, features=features), store, load)
+            verdict = with_audit_log(verdict, store, load)
         (keep / "refusals.txt").write_text("".join(f"{refusal}\n" for refusal in refusals))
         rows = []
         for outage in injected:

@@ -192,9 +192,20 @@ def test_a_copy_that_overtakes_the_first_gets_its_run(api: ApiClient, monkeypatc
 
 
 @pytest.mark.parametrize("point", ["hook-claimed", "hook-run-created"])
-def test_a_crash_neither_loses_nor_doubles_a_run(api: ApiClient, monkeypatch: pytest.MonkeyPatch, point: str) -> None:
+def test_a_crash_neither_loses_nor_doubles_a_run(
+    api: ApiClient, backend: Manager, monkeypatch: pytest.MonkeyPatch, point: str
+) -> None:
     once_at(monkeypatch, point, Unanswered("the task-manager died"))
     assert (push(api).status, len(runs(api)), [one["count"] for one in deliveries(api)]) == (201, 1, [1])
+    assert len(audited(backend, "job.run")) == 1
+
+
+def test_a_run_is_audited_even_if_its_delivery_crashes_and_never_comes_again(
+    api: ApiClient, backend: Manager, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    once_at(monkeypatch, "hook-run-created", RuntimeError("the task-manager died"))
+    assert push(api).status == 500
+    assert [entry["ids"][0] for entry in audited(backend, "job.run")] == ["build"]
 
 
 def test_a_hook_that_is_removed_meanwhile_starts_nothing(api: ApiClient, monkeypatch: pytest.MonkeyPatch) -> None:
