@@ -39,7 +39,7 @@ up: linux $(RUN) ## install what is needed, then start the whole system on Redis
 replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, without a server (N=3 chooses one)
 	@$(BIN)/dts replay $(N) $(ARGS)
 
-test: linux $(DEV) ## install what is needed, then run the quick tests (ARGS='tests/client -k cancel' chooses)
+test: linux $(DEV) ## install what is needed, then run the quick tests (ARGS='tests/tools/cli -k cancel' chooses)
 	@$(PYTEST) --dist loadfile -m 'not long' -o tmp_path_retention_policy=failed $(ARGS); status=$$?; \
 		echo "The other tests: make test-long. To choose among all tests: make test-all ARGS=tests/tools/cli"; \
 		echo "Some need root, git, Redis, Java, PostgreSQL or a browser. If one is missing, they are skipped and say how to get it."; \
@@ -51,7 +51,7 @@ test-long: linux $(DEV) ## run the long tests; those that lack root, a program o
 test-exhaustive: linux $(DEV) ## run the further seeds and versions that CI has only at night
 	$(PYTEST) --dist loadgroup -m exhaustive $(ARGS)
 
-test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in over an hour on two cores (ARGS='tests/client -k cancel' chooses)
+test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in over an hour on two cores (ARGS='tests/tools/cli -k cancel' chooses)
 	$(PYTEST) --dist loadgroup $(ARGS)
 
 check: linux static test ## all that must hold before a commit
