@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from common.domain.output import decoded_part
 from common.domain.status import Answer
 
 if TYPE_CHECKING:
@@ -80,6 +79,8 @@ class LogPage:
 
     def read_as(self, encoding: str = "") -> "LogPage":
         """Return a copy with its text decoded from this encoding or, by default, in the task's `output_encoding`."""
+        from common.domain.output import decoded_part
+
         encoding = encoding or self.encoding
         if not encoding:
             return self

@@ -3,7 +3,6 @@
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from difflib import get_close_matches
 from pathlib import Path
 from types import NoneType
 from typing import Any, Literal, get_args, get_origin
@@ -83,6 +82,8 @@ def variable_warnings(environ: Mapping[str, str], settings: Iterable[str], *, li
     `settings` are names of fields, like redis_url. With `likely`, names that resemble no setting are left out, because
     they may belong to another program.
     """
+    from difflib import get_close_matches
+
     variables = [f"{PREFIX}{name.upper()}" for name in settings]
     known = [*variables, *(name + FILE for name in variables)]
     for name, value in sorted(environ.items()):

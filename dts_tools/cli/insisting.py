@@ -5,7 +5,6 @@ from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from common.domain.errors import AlreadyDone, DtsError
-from common.features.stage5.teams.projects import project_of_name
 from dts_client.http import Refused
 from dts_client.once import ALREADY_DONE, start_once
 from dts_tools.cli.connection import TaskConnection
@@ -42,6 +41,8 @@ def advising_again(connection: TaskConnection, advice: str = "add --again") -> I
 
 def _is_operator(connection: TaskConnection, job_id: str) -> bool:
     """Return whether the caller is at least an operator of this job. If that can't be read, assume so."""
+    from common.features.stage5.teams.projects import project_of_name
+
     with suppress(DtsError):
         me = connection.http.ask("GET", "/api/v1/me")
         grants = me.get("roles") or [{"role": me["role"], "project": None}]

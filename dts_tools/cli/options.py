@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.features.stage5.teams import projects
 from common.text.decoding import trimmed
 from dts_client.run_names import RunName
 from dts_tools.cli.context_keys import API_URL, PROJECT
@@ -55,6 +54,8 @@ class ProjectType(click.ParamType):  # type: ignore[type-arg]  # generic only si
     name = "id"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        from common.features.stage5.teams import projects
+
         if not projects.PROJECT_ID.fullmatch(project := trimmed(str(value))):
             self.fail(f"{value!r} is not the id of a project: up to 24 small letters and digits, first a letter.")
         return project

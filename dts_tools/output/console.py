@@ -9,7 +9,6 @@ import json
 import os
 import re
 import sys
-import textwrap
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -90,6 +89,8 @@ def print_note(*parts: Cell | str) -> None:
     if not colour_wanted(sys.stderr):
         click.echo(" ".join(_plain(part) for part in parts), err=True)
     elif all(isinstance(part, str) and part.isascii() for part in parts):
+        import textwrap
+
         # Without styles and wide characters, `dts submit` need not load rich for its one note.
         text = " ".join(map(_plain, parts))
         wrapped = textwrap.fill(text, _columns(sys.stderr), break_long_words=False, break_on_hyphens=False)
@@ -234,6 +235,8 @@ def _draw_table(
 
 def _cell_lines(text: str, width: int, *, elastic: bool) -> list[str]:
     """Cut or wrap a long text. Names and commands stay in one piece, so that they can be copied."""
+    import textwrap
+
     from rich.cells import cell_len, set_cell_size
 
     if cell_len(text) <= width or _NAME.fullmatch(text):
