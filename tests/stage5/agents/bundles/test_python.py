@@ -78,6 +78,20 @@ def test_a_forgotten_module_is_not_taken_from_the_agent(agent: FilesAgent) -> No
         assert '{"root": "src"' in agent.start({"src/report.py": ""}, "report:main", **kind).result().error
 
 
+def test_a_call_does_not_see_the_files_that_an_earlier_call_in_its_worker_has_written(agent: FilesAgent) -> None:
+    module = """
+import os, pathlib
+def main():
+    folder = pathlib.Path(os.environ["TASK_FILES"])
+    print(os.getpid(), (folder / "data").read_text(), (folder / "new").exists(), (folder / "data").stat().st_nlink)
+    (folder / "data").write_text("used")
+    (folder / "new").touch()
+"""
+    first, second = [agent.output({"shop.py": module, "data": "fresh"}, "shop:main", **REUSE) for _ in range(2)]
+    assert first.endswith(" fresh False 1")
+    assert second == first
+
+
 def test_workers_are_kept_for_each_bundle_up_to_their_limit(agent: FilesAgent) -> None:
     most = ReuseLimits().workers
     pids = [int(agent.output(revision(name), "report:pid", **REUSE)) for name in (0, 1, *range(most + 1))]
