@@ -6,7 +6,9 @@
 import os
 import tempfile
 import threading
+from functools import cache
 from pathlib import Path
+from queue import SimpleQueue
 from typing import IO
 
 from common.executors.directory import remove_directory
@@ -16,6 +18,8 @@ _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 _OUR_PACKAGES = ("common", "simulation")
 """The packages of dts whose names other projects use too."""
 _removing = threading.Lock()
+"""It is held until the copy in `_to_remove` is deleted."""
+_to_remove: SimpleQueue[str] = SimpleQueue()
 
 
 def unpack(bundle_id: str, packed: IO[bytes], work_dir: Path) -> str:
@@ -64,21 +68,29 @@ def remove(path: str | Path) -> None:
 
 def remove_soon(copy: str) -> None:
     """Delete a copy in the background. Blocks if another one is being deleted, so that copies can't pile up."""
-
-    def remove_and_release() -> None:
-        try:
-            remove(copy)
-        finally:
-            _removing.release()
-
     if not _removing.acquire(blocking=False):
         remove(copy)
         return
     try:
-        # If the agent ends first, the copy is deleted with the boot's directory.
-        threading.Thread(target=remove_and_release, name="remove-files", daemon=True).start()
+        _start_remover()
     except RuntimeError:
-        remove_and_release()
+        _removing.release()
+        remove(copy)
+    else:
+        _to_remove.put(copy)
+
+
+@cache
+def _start_remover() -> None:
+    """Start one thread for all copies: a new one costs more than deleting a small copy. Raises RuntimeError."""
+    # If the agent ends first, the copy is deleted with the boot's directory.
+    threading.Thread(target=_remove_queued, name="remove-files", daemon=True).start()
+
+
+def _remove_queued() -> None:
+    while True:
+        remove(_to_remove.get())
+        _removing.release()
 
 
 def _write(file: int, data: bytes) -> None:

@@ -3,6 +3,7 @@
 import gzip
 import os
 import shutil
+import threading
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,22 @@ def test_each_attempt_gets_its_own_copy_from_one_download(agent: FilesAgent) -> 
     assert agent.output(FILES, 'pwd; cat "$TASK_FILES"/数据/*', cwd="/usr") == "/usr\n你好"
     assert agent.downloads == 1
     until(lambda: not agent.copies(), within=60)
+
+
+def test_one_thread_deletes_the_copies_of_all_attempts(agent: FilesAgent) -> None:
+    for _ in range(3):
+        agent.output(FILES, RUN)
+        until(lambda: not agent.copies(), within=60)
+    assert [thread.name for thread in threading.enumerate()].count("remove-files") == 1
+
+
+def test_a_copy_is_deleted_at_once_if_no_thread_can_start(agent: FilesAgent, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse() -> None:
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr("stage5_ops.agents.bundles.copies._start_remover", refuse)
+    assert agent.output(FILES, RUN) == "你好"
+    assert agent.copies() == []
 
 
 def test_the_copy_of_a_failed_attempt_is_deleted_before_its_result(agent: FilesAgent) -> None:
