@@ -28,6 +28,8 @@ class Source(NamedTuple):
     methods: str
     """The calls of its chain, like `.after() and .options()`."""
     advice: str
+    is_lost: bool = False
+    """Whether the copy is assigned to a variable that ends at once, with its turn of a loop or with its function."""
 
 
 @dataclass(eq=False)
@@ -35,7 +37,6 @@ class Copy:
     """Stands for the copies that one place has made of one step, so that a template does not keep them alive."""
 
     place: Place
-    was_sent: bool = False
 
 
 @dataclass(eq=False)
@@ -60,20 +61,23 @@ class Lineage:
 
 def check_task(lineage: Lineage, function: str) -> None:
     """Warn of the discarded copies of a step that is sent as one task. Other copies may be tasks beside it."""
-    for place in sorted(lineage.discarded):
+    # In `steps.extend(map(step.after, others))`, the call looks like a statement of its own, but its copy is used.
+    used = {copy.place for copy in lineage.made_by}
+    for place in sorted(lineage.discarded - used):
         _warn_of_lost_change(place, function)
-    for copy in lineage.made_by:
-        copy.was_sent = True
 
 
 def check_workflow(functions: Mapping[Lineage, str]) -> None:
-    """Warn of the steps of a workflow of which a copy was made, unless that copy belongs to another workflow."""
+    """Warn of each step whose copy was thrown away, or is in the same workflow.
+
+    Any other copy is no mistake: the program may submit it separately, or have chosen the original.
+    """
     included = {copy for lineage in functions for copy in lineage.made_by}
     for lineage, function in functions.items():
         for copy in list(lineage.copies.values()):
             if copy in included:
                 _warn_of_second_run(copy.place, function)
-            elif not (copy.was_sent or lineage.discarded):
+            elif _source_of(copy.place).is_lost:
                 _warn_of_lost_change(copy.place, function)
         check_task(lineage, function)
 
@@ -84,7 +88,7 @@ def _warn_of_second_run(place: Place, function: str) -> None:
 
 
 def _warn_of_lost_change(place: Place, function: str) -> None:
-    fault = f"runs without this {_source_of(place).methods}, because it returns a copy, and that copy was not submitted"
+    fault = f"runs without this {_source_of(place).methods}, because it returns a copy, and that copy is thrown away"
     _warn(place, function, fault)
 
 
@@ -119,7 +123,19 @@ def _source_of(place: Place) -> Source:
     if len(chains) != 1:
         return general
     variable, (chain, methods) = chains.popitem()
-    return Source(" and ".join(dict.fromkeys(methods)), _advice(ast.unparse(variable), chain, tree))
+    name = ast.unparse(variable)
+    is_lost = any(_ends_with_assignment(node, name, chain) for node in ast.walk(tree))
+    return Source(" and ".join(dict.fromkeys(methods)), _advice(name, chain, tree), is_lost)
+
+
+def _ends_with_assignment(node: ast.AST, variable: str, chain: ast.AST) -> bool:
+    """Return whether the last statement of a loop or function assigns the copy to its own variable or parameter."""
+    if not isinstance(node, ast.For | ast.FunctionDef | ast.AsyncFunctionDef):
+        return False
+    last = node.body[-1]
+    if not isinstance(last, ast.Assign) or last.value is not chain:
+        return False
+    return list(map(ast.unparse, last.targets)) == [variable] and variable in _names_given_by(node)
 
 
 def _advice(variable: str, chain: ast.AST, tree: ast.AST) -> str:

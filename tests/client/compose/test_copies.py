@@ -151,10 +151,41 @@ def test_a_function_in_undoes_is_named() -> None:
         scale.step(1).options(when="failure", undoes=[function])
 
 
-def test_a_copy_under_another_name_that_is_never_used_gets_a_warning() -> None:
-    drop = scale.step(1)
-    _safe = drop.after(numbers.step(1))
-    assert "runs without this .after()" in warning_of(drop.submit)[0]
+def test_a_template_can_run_before_its_copy_runs_in_another_workflow() -> None:
+    normal = scale.step(1)
+    urgent = normal.options(priority=9)
+    assert normal.submit().get() == 2
+    assert urgent.submit().get() == 2
+
+
+def test_a_variant_that_the_program_has_not_chosen_gets_no_warning() -> None:
+    def choose(*, is_urgent: bool) -> Any:
+        normal = scale.step(1)
+        urgent = normal.options(priority=9)
+        return urgent if is_urgent else normal
+
+    assert pair.step(choose(is_urgent=False), choose(is_urgent=True)).submit().get() == [2, 2]
+
+
+def test_a_loop_may_keep_its_copies_for_later() -> None:
+    steps = [scale.step(1), scale.step(2)]
+    urgent = []
+    for step in steps:
+        step = step.options(priority=9)  # noqa: PLW2901
+        urgent.append(step)
+    assert pair.step(*steps).submit().get() == [2, 4]
+    assert pair.step(*urgent).submit().get() == [2, 4]
+
+
+def test_copies_that_a_builtin_collects_are_not_thrown_away() -> None:
+    copies: list[Any] = []
+    copies.extend(map(scale.step(1).after, [numbers.step(1), numbers.step(2)]))
+    assert pair.step(*copies).submit().get() == [2, 2]
+
+
+def test_a_variant_of_a_function_may_stay_unused() -> None:
+    _urgent = scale.options(priority=9)
+    assert scale.submit(1).get() == 2
 
 
 def test_discarded_options_of_a_single_task_get_a_warning() -> None:
