@@ -22,15 +22,27 @@ def test_all_of_them_take_the_object_that_the_client_returns(dts_stage: StageFac
     assert [change["verb"] for change in stage.history(task)][:3] == ["submit", "cancel", "retry"]
 
 
+def test_an_unknown_id_has_no_history_and_an_id_may_be_a_number(dts_stage: StageFactory) -> None:
+    stage = dts_stage(1, settings=LONG_LEASES)
+    assert stage.history("never-stored") == []
+    assert stage.history(7) == []
+
+    stage.submit("true", taskId="7")
+
+    assert stage.wait(7, within=60)["taskId"] == "7"
+    assert stage.task(7)["status"] == "SUCCESS"
+    assert stage.history(7)[-1]["to"] == "SUCCESS"
+
+
 def test_other_arguments_and_unknown_ids_are_errors(dts_stage: StageFactory) -> None:
     stage = dts_stage(1, settings=LONG_LEASES)
     fields = stage.wait(stage.submit("true"), within=60)
 
     for method in (stage.wait, stage.task, stage.history, stage.cancel, stage.retry):
-        for wrong in (fields, None, 7, [fields["taskId"]]):
+        for wrong in (fields, None, True, [fields["taskId"]]):
             with pytest.raises(TypeError, match=f"expected a task or its id, not {type(wrong).__name__}"):
                 method(wrong)  # type: ignore[arg-type]
-    for method in (stage.history, stage.cancel, stage.retry):
+    for method in (stage.cancel, stage.retry):
         with pytest.raises(LookupError, match="this stage has no task 'nobody'"):
             method("nobody")
     with pytest.raises(WrongState, match="can't be cancelled: status='SUCCESS'"):
