@@ -5,17 +5,21 @@ import os
 import shutil
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
 
-from dts_tools.course.course import lessons
+from dts_tools.course.course import STAGES, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.program_files import COPIES, GIT_IGNORE, STEPS, copy_file, program_files
 
 MOST_MEGABYTES = 200
 MOST_FILES = 5000
+_FILES_FOR_PYTEST = {
+    "conftest.py": '# Keeps pytest from collecting the tests in these copies.\ncollect_ignore_glob = ["stage-*"]\n',
+    "__init__.py": "# Keeps the conftest.py here from replacing your own in `import conftest`.\n",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +39,16 @@ def copies_of(folder: Path, stage: int) -> Sequence[KeptCopy]:
     except OSError:
         return []
     return sorted(found, key=lambda copy: -len(copy.steps))
+
+
+def hide_copies_from_pytest(folder: Path) -> None:
+    """Keep pytest out of the copies, because it refuses two test files of one name. Does nothing without a copy."""
+    if not any(copies_of(folder, stage) for stage in STAGES):
+        return
+    for name, text in _FILES_FOR_PYTEST.items():
+        # A file that exists stays as it is, and a folder that can't be written can still be checked.
+        with suppress(OSError), (folder / COPIES / name).open("x") as file:
+            file.write(text)
 
 
 def stage_without_copy(folder: StudentFolder) -> int | None:
@@ -93,6 +107,7 @@ class Snapshot:
             new = new.rename(_free_name(parent, stage))
             for old in replaced:
                 old.rename(Path(hidden, old.name))
+        hide_copies_from_pytest(self.folder)
         first = parent / f"stage-{stage}"
         return new if first.exists() else new.rename(first)
 

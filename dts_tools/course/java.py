@@ -15,7 +15,8 @@ from dts_tools.course.starters import begin
 JAR = "target/course.jar"
 """The jar that the starter builds."""
 SOURCES = "src/main/java"
-BUILD = ("mvn", "--batch-mode", "--quiet", "package")
+BUILD = ("mvn", "--batch-mode", "--quiet", "-Dmaven.test.skip=true", "package")
+"""A check judges only the programs, so the student's tests are neither compiled nor run."""
 _COURSE = Path(__file__).parent
 _BUILT_JAR = re.compile(r"(?<![\w./-])(?:[\w.-]+/)*target/[\w.-]+\.jar")
 """The relative path of a jar that Maven builds, in a command."""

@@ -71,14 +71,19 @@ class Submission:
     def result(self) -> StudentResult:
         """Return the best result of each stage."""
         student = StudentResult(self.folder)
+        rewritten = []
         for stage in self._stages:
             best = self._best(stage)
             student.passed += best.passed
-            student.mistake = student.mistake or self._mistake(stage)
+            if self._was_rewritten(stage):
+                rewritten.append(self._texts("report.rewritten", stage=stage))
+            else:
+                student.mistake = student.mistake or self._mistake(stage)
             if not self._is_complete(stage):
                 student.at_end = True
                 student.error = student.error or next((found.error for found in self._of(stage) if found.error), "")
             student.not_checked += self._only_claimed(stage, best.passed)
+        student.mistake = " ".join([*rewritten, student.mistake]).strip()
         if student.at_end:
             student.mistake = self._problem() or student.mistake
         return student
@@ -105,6 +110,13 @@ class Submission:
             if self.folder / run.programs in better & self._without_jar:
                 return result.mistake
         return best.mistake
+
+    def _was_rewritten(self, stage: int) -> bool:
+        """Return whether the student has passed steps of the stage and left it, and no program passes any of them."""
+        lacks_jar = any(self.folder / run.programs in self._without_jar for run in self._results if run.stage == stage)
+        if self._best(stage).passed or lacks_jar:
+            return False
+        return bool(self._only_claimed(stage, ())) and StudentFolder(self._work).has_left(stage)
 
     def _is_complete(self, stage: int) -> bool:
         return len(self._best(stage).passed) == len(_steps(stage))

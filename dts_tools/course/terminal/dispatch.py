@@ -12,6 +12,7 @@ import click
 from rich.console import Console
 
 from dts_tools.course import java
+from dts_tools.course.copies import hide_copies_from_pytest
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult, headline
@@ -59,6 +60,9 @@ def run(wanted: LearnOptions) -> ExitCode:
         raise click.UsageError(
             "--stage, --csv, --jobs, --sandbox and --no-sandbox are options of `dts learn report DIR...`"
         )
+    if word != "report" and not wanted.as_json:
+        # Release 0.24.0 made its copies without this.
+        hide_copies_from_pytest(Path.cwd())
     if word == "start":
         return _start(more, texts, wanted)
     if word == "report":
@@ -150,8 +154,10 @@ def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOpti
         return ExitCode.USAGE
     if wanted.mode == "watch":
         return _watch(course, wanted, texts)
+    if wanted.as_json:
+        return _as_json(course, one)
     _build(course)
-    return _as_json(course, one) if wanted.as_json else _check(course, one)
+    return _check(course, one)
 
 
 def _build(course: CourseSession) -> None:
@@ -175,6 +181,12 @@ def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
     """Check a step and print JSON. Nothing is stored, and no other step is checked."""
     if one.step.answer:
         raise click.UsageError(f"step {one} is solved by a person; leave out --json")
+    try:
+        _build(course)
+    except BadFolder as error:
+        unchecked = record(StepResult(one, course.seed or 0, 0.0, None), course.language)
+        print_json({**unchecked, "passed": False, "mistake": str(error.translated(course.language))})
+        raise
     verdict = course.verdict(one)
     print_json(record(verdict, course.language))
     return ExitCode.FAILED if verdict.wrong else ExitCode.OK

@@ -63,11 +63,13 @@ class PointsTable:
             _print_csv([_as_name(str(student.folder)), *cells, self._remark(student), len(student.not_checked)])
             return
         points = "" if student.error else f"{self._total(student)}/{self._possible}"
-        row = (str(student.folder), points, self._remark(student), str(len(student.not_checked)))
+        start = (str(student.folder), points, self._remark(student))
+        not_checked = str(len(student.not_checked))
         if on_terminal():
-            click.echo(self._aligned(*map(one_line, row)))
+            click.echo(self._aligned(*map(one_line, (*start, not_checked))))
         else:
-            print_table(self._headings, [row])
+            # Scripts read the columns by position, so `recorded` stays the fourth.
+            print_table((), [(*start, str(len(student.recorded)), not_checked)])
 
     def _aligned(self, folder: str, points: str, remark: str, not_checked: str) -> str:
         widths = (self._widest_name, max(cell_len(self._headings[1]), len("30/30")), cell_len(self._headings[3]))

@@ -4,8 +4,10 @@ import shlex
 import shutil
 import sys
 import threading
-from collections.abc import Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import click
@@ -36,7 +38,10 @@ def report(
     sandbox: bool | None = None,
     jobs: int | None = None,
 ) -> ExitCode:
-    """Check `jobs` folders at once, and print their points. Without `sandbox`, use one if the machine can make it."""
+    """Check `jobs` folders at once, and print their points in the order of `folders`.
+
+    Without `sandbox`, use one if the machine can make it.
+    """
     texts = load("dts_tools.course", language)
     stages = sorted(set(stages)) or STAGES
     checks = None if sandbox is False else _sandbox(folders, texts, required=bool(sandbox))
@@ -44,6 +49,8 @@ def report(
     points = PointsTable(stages, texts, [submission.folder for submission in submissions])
     progress = _Progress(len(submissions), texts)
     results: dict[Submission, StudentResult] = {}
+    unprinted = deque(() if as_json else submissions)
+    print_row = partial(points.print_row, as_csv=as_csv)
     if not as_json:
         points.print_headings(as_csv=as_csv)
     try:
@@ -54,11 +61,12 @@ def report(
                 with progress.lock:
                     progress.finished(submission.folder)
                     progress.clear()
-                    if not as_json:
-                        points.print_row(results[submission], as_csv=as_csv)
+                    _print_next_rows(unprinted, results, print_row)
                     progress.redraw()
     finally:
         progress.clear()
+        # After Ctrl-C, finished rows may still wait behind an unfinished one.
+        _print_next_rows(deque(submission for submission in unprinted if submission in results), results, print_row)
         left = [str(submission.folder) for submission in submissions if submission not in results]
         if as_json:
             students = [points.record(results[submission]) for submission in submissions if submission in results]
@@ -71,6 +79,16 @@ def report(
         print_note(texts("report.incomplete"))
         return ExitCode.UNREACHABLE
     return ExitCode.OK
+
+
+def _print_next_rows(
+    unprinted: deque[Submission],
+    results: Mapping[Submission, StudentResult],
+    print_row: Callable[[StudentResult], None],
+) -> None:
+    """Print and remove the first submissions, up to one that has no result."""
+    while unprinted and unprinted[0] in results:
+        print_row(results[unprinted.popleft()])
 
 
 def _sandbox(folders: Sequence[Path], texts: Texts, *, required: bool) -> SandboxedChecks | None:

@@ -1,6 +1,7 @@
 """The copies that `dts learn` keeps of programs that have passed."""
 
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,7 @@ def _keep(folder: Path, program: str, *steps: str) -> None:
 
 
 def _kept(folder: Path) -> dict[str, str]:
-    return {path.name: (path / "agent.py").read_text() for path in (folder / "passed").glob("*/")}
+    return {path.name: (path / "agent.py").read_text() for path in (folder / "passed").glob("stage-*")}
 
 
 def test_a_copy_has_the_programs_but_no_libraries_caches_or_other_copies(tmp_path: Path) -> None:
@@ -49,6 +50,24 @@ def test_git_keeps_the_jar_of_a_copy_although_the_project_ignores_jars(tmp_path:
     files = subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"], cwd=tmp_path, text=True)
     assert [file for file in files.split() if file.endswith(".jar")] == ["passed/stage-1/target/course.jar"]
     assert ".env" not in files
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("made_by_0_24", [False, True])
+def test_pytest_runs_only_the_students_own_tests(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, made_by_0_24: bool
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    _write(tmp_path, "conftest.py", text="PORT = 1")
+    _write(tmp_path, "test_agent.py", text="from conftest import PORT\ndef test_port(): assert PORT == 1")
+    _keep(tmp_path, "first", "1.1")
+    if made_by_0_24:
+        for file in tmp_path.glob("passed/*.py"):
+            file.unlink()
+        assert CliRunner().invoke(learn, ["start", "2"]).exit_code == 0
+    ended = subprocess.run([sys.executable, "-m", "pytest", "-q"], capture_output=True, text=True, check=False)
+    assert ended.stdout.splitlines()[-1].startswith("1 passed in"), ended.stdout
 
 
 def test_only_a_version_that_passes_all_steps_of_a_copy_replaces_it(tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """A student who writes Java gets Java, and is judged by the current sources."""
 
+import json
 import os
 from pathlib import Path
 
@@ -9,6 +10,7 @@ from click.testing import CliRunner, Result
 from dts_tools.cli.root import root
 from dts_tools.course import java
 from dts_tools.course.folder import StudentFolder
+from tests.tools.course.folders import keep
 
 pytestmark = pytest.mark.long
 
@@ -110,6 +112,25 @@ def test_each_check_judges_the_current_sources() -> None:
     assert "nothing was checked" in done.output
     assert done.output.count("cannot find symbol") == 1
     assert "method begin()" in done.output
+
+
+def test_a_build_that_fails_still_gives_json(monkeypatch: pytest.MonkeyPatch) -> None:
+    _printed("start", "java")
+    monkeypatch.setenv("PATH", "")
+    done = _learn("1.1", "--json")
+    found = json.loads(done.stdout)
+    assert (done.exit_code, found["step"], found["passed"], found["programs"]) == (2, "1.1", False, [])
+    assert "install Maven and JDK 17 or newer" in found["mistake"]
+
+
+@pytest.mark.needs("java", "javac", "mvn", "redis-server")
+@pytest.mark.timeout(600)
+def test_neither_the_students_tests_nor_a_copy_disturb_the_build(folder: StudentFolder) -> None:
+    java.write_solution(1, folder.path)
+    Path("src/test/java").mkdir(parents=True)
+    Path("src/test/java/AgentTest.java").write_text("class AgentTest { not yet }")
+    keep(folder.path, 1, 1)
+    assert json.loads(_learn("1.1", "--json").stdout)["passed"]
 
 
 def _learn(*words: str) -> Result:

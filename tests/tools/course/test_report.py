@@ -14,6 +14,7 @@ from click.testing import CliRunner
 
 from dts_tools.cli.commands.learn import learn
 from dts_tools.course.course import lesson, lessons, solutions_of
+from dts_tools.course.folder import StudentFolder
 from dts_tools.lab.processes import command_line_of, find
 from dts_tools.lab.until import until
 from tests.tools.course.folders import keep, write_solution
@@ -23,6 +24,7 @@ pytestmark = pytest.mark.long
 
 NEEDS_SANDBOX = pytest.mark.needs("bwrap", "user namespaces")
 ENDED = "1.1: agent-1 ended right after its start. It has to keep running and wait for work."
+REWRITTEN = "Stage 1 was rewritten for a later stage, and can't be checked: passed/ has no working copy of it."
 LOOKS_AROUND = """
 import os, socket
 open("built", "w").close()
@@ -57,8 +59,42 @@ def test_only_the_chosen_stages_give_points() -> None:
     _student("ann", passed=("1.1", "1.2", "2.1", "5.1"))
     assert _rows(_report("ann", "--stage=5", "--stage=1", "--stage=1", "--csv", "--no-sandbox")[1]) == [
         ["folder", "points", "possible", "stage 1", "stage 5", "recorded", "mistake", "not checked"],
-        ["ann", "0", "11", "0", "0", "0", ENDED, "3"],
+        ["ann", "0", "11", "0", "0", "0", REWRITTEN, "3"],
     ]
+
+
+def test_only_a_stage_that_was_passed_and_left_counts_as_rewritten() -> None:
+    begun = _student("begun", passed=("1.1",))
+    StudentFolder(begun).note_stage(2)
+    _student("stayed", passed=("1.1",))
+    _student("skipped", passed=("2.1",))
+    rows = _rows(_report("begun", "stayed", "skipped", "--stage=1", "--csv", "--no-sandbox")[1])
+    assert [row[-2] for row in rows[1:]] == [REWRITTEN, ENDED, ENDED]
+
+
+def test_piped_rows_have_the_order_of_the_arguments_and_new_columns_come_last() -> None:
+    _student("bo", passed=("1.1", "1.2"))
+    Path("cy").mkdir()
+    assert _report("bo", "cy", "--stage=1", "--no-sandbox")[1].splitlines() == [
+        f"bo\t0/7\t{ENDED}\t0\t2",
+        "cy\t0/7\tThe folder has no learn.toml.\t0\t0",
+    ]
+
+
+def test_a_row_waits_for_those_before_it_until_ctrl_c(tmp_path: Path) -> None:
+    _student("ann")
+    _student("bo", "exec sleep 987")
+    Path("cy").mkdir()
+    with place(tmp_path) as dts:
+        running = dts.start("learn", "report", "ann", "bo", "cy", "--stage=1", "--jobs=1", "--no-sandbox")
+        assert running.stdout
+        assert running.stdout.readline().startswith("ann\t")
+        below = psutil.Process(running.pid).children
+        until(lambda: any("987" in command_line_of(child.pid) for child in below(recursive=True)), 60)
+        running.send_signal(signal.SIGINT)
+        printed = running.communicate(timeout=60)[0]
+        assert running.returncode == 130
+        assert [line.split("\t")[0] for line in printed.splitlines() if "\t" in line] == ["cy"]
 
 
 @pytest.mark.parametrize("own_program_starts", [False, True])
@@ -122,7 +158,7 @@ def test_a_check_that_breaks_off_gives_no_points_and_the_others_go_on() -> None:
     _student("ann", "kill -9 $PPID")
     _student("bo", passed=("1.1", "2.1"))
     code, printed, _ = _report("ann", "bo", "--stage=1", "--csv", "--sandbox")
-    ann, bo = sorted(_rows(printed)[1:])
+    ann, bo = _rows(printed)[1:]
     assert (code, ann[1], bo[1]) == (5, "", "0")
     assert ann[-2].startswith("not checked: exit code 137")
 
@@ -145,7 +181,7 @@ def test_a_failure_beside_other_checks_counts_only_if_it_repeats_alone(tmp_path:
     (ann / "agent.py").write_text(solutions_of(1, 1)["agent"].read_text())
     _student("bo")
     _, printed, notes = _report("ann", "bo", "--stage=1", "--csv", "--no-sandbox", "--jobs=2")
-    assert [row[:2] for row in _rows(printed)[1:]] == [["bo", "0"], ["ann", "1"]]
+    assert [row[:2] for row in _rows(printed)[1:]] == [["ann", "1"], ["bo", "0"]]
     assert [line for line in notes.splitlines() if "again" in line] == ["[1/2] ann: stage 1 again, alone …"]
 
 
