@@ -1,5 +1,6 @@
 """Finds a run that has done a failed day with other values. Internal."""
 
+import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cache
@@ -7,6 +8,7 @@ from functools import cache
 from common.domain.errors import Rejected
 from common.domain.status import Status
 from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
@@ -15,11 +17,12 @@ from stage5_ops.automation.jobs.once_advice import once_names, schedules_of
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.automation.open_work.model import OpenWork, WorkState
+from stage5_ops.automation.open_work.model import OpenWork, WorkRun, WorkState
 from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
 from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.store import Item
+from stage5_ops.base.runs import RunRef
 from stage5_ops.history.runs.reader import RunReader
 
 SEARCHED_REVISIONS = 5
@@ -47,21 +50,38 @@ class ChangedParams:
         if not dates:
             return None
         others = []
-        own_names = self._own_names(item)
         for revision in self._revisions(item.job_id):
-            if not own_names <= revision.job.params.keys():
-                # It can't describe this work. Without its region, that of America would look like that of Europe.
-                continue
             with suppress(Rejected):
                 values = self._values(item, revision)
                 if values != item.params and sorted(self._dates(item, values).values()) == sorted(dates.values()):
                     others.append(PlannedRun(values))
         for other, state in zip(others, self._work.of_planned(item.job_id, others), strict=True):
-            if state["dated"] and (done := state["doneBy"]):
+            if not state["dated"]:
+                continue
+            if (done := state["doneBy"]) and not self._is_other_work(item, done, other):
                 return reason("done-changed", _done_in_other_revision(done["name"], other.params, item.params))
-            if state["dated"] and (running := state["running"]):
+            if (running := state["running"]) and not self._is_other_work(item, running, other):
                 return reason("running", running["name"])
         return None
+
+    def _is_other_work(self, item: Item, run: WorkRun, found_as: PlannedRun) -> bool:
+        """Return whether a run certainly does other work, although it was found with the values of another revision.
+
+        A revision without `region` also finds the run of the default region. But a new parameter can as well be a
+        batch size, and a run without it may have done all regions.
+        """
+        lacking = self._own_names(item) - found_as.params.keys()
+        if not lacking:
+            return False
+        reader = RunReader(self._store)
+        (stored,) = reader.fields([RunRef.of(run)], StoredRun.job_params_json, StoredRun.job_started_by)
+        params = json.loads(stored.job_params_json or "{}")
+        if not any(name in params and params[name] != item.params[name] for name in lacking):
+            return False
+        starter, _, schedule_id = stored.job_started_by.partition(":")
+        if starter == "schedule" and schedule_id != item.schedule and self._schedule(schedule_id):
+            return True
+        return not self._doubtful_names(item, params)
 
     def _own_names(self, item: Item) -> set[str]:
         """Return the parameters in which its schedule or leader has chosen another value than their default."""
