@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import api_option, json_option, only_once
+from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.automation.jobs.cli.completion import job_ids
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @click.command(short_help="Close open work that need not run.")
 @click.argument("name", metavar="JOB|RUN", shell_complete=job_ids)
-@click.option("--note", required=True, metavar="TEXT", multiple=True, callback=only_once, help="Why it need not run.")
+@click.option("--note", "notes", required=True, metavar="TEXT", multiple=True, help="Why it need not run.")
 @click.option(
     "--day",
     "days",
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 @api_option
 @click.pass_context
 def close(
-    ctx: click.Context, name: str, *, note: str, days: Sequence[str], params: Sequence[str], as_json: bool
+    ctx: click.Context, name: str, *, notes: Sequence[str], days: Sequence[str], params: Sequence[str], as_json: bool
 ) -> None:
     """Close the open work of a failed run, or all of a job or schedule. `dts status` lists open work.
 
@@ -55,11 +55,14 @@ def close(
     from stage5_ops.automation.open_work.model import LONGEST_NOTE
     from stage5_ops.automation.open_work.terminal import PATH, describe_work
 
+    if len(set(days)) > 1 and len(set(notes)) > 1:
+        raise click.UsageError("several days share one --note. For different notes, close each day by itself.")
+    note = notes[-1]
     if not note.strip() or len(note) > LONGEST_NOTE:
         raise click.UsageError(f"--note takes a text of 1 to {LONGEST_NOTE} characters.")
     with open_jobs(ctx) as api:
         listed = _open_work_of(api, name) or _work_of_run(api, name)
-        chosen = _choose(name, listed, days, params)
+        chosen = _choose(api, name, listed, days, params)
         if not as_json:
             _confirm_several(chosen, days)
         body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
@@ -75,16 +78,43 @@ def close(
     report_followers(answer)
 
 
-def _choose(name: str, listed: Sequence["OpenWork"], days: Sequence[str], params: Sequence[str]) -> list["OpenWork"]:
-    """Return the work with these values on any of these days. Raises NotFound if one of the days has none."""
+def _choose(
+    api: "JobApi", name: str, listed: Sequence["OpenWork"], days: Sequence[str], params: Sequence[str]
+) -> list["OpenWork"]:
+    """Return the work with these values on any of these days.
+
+    Raises NotFound if there is none, or if a day without such work may be mistyped.
+    """
     matching = [work for work in listed if _has_values(work, params)]
     without_work = [day for day in days if not any(_is_for(work, day) for work in matching)]
-    if without_work or not matching:
-        wanted = " ".join([*without_work, *params]).strip()
+    chosen = [work for work in matching if not days or any(_is_for(work, day) for day in days)]
+    unexplained = [day for day in without_work if not (chosen and _is_settled(api, listed, day))]
+    if unexplained or not chosen:
+        wanted = " ".join([*unexplained, *params]).strip()
         raise NotFound(
             f"{name} has no open work for {wanted!r}, so nothing was closed. `dts status` lists what is open"
         )
-    return [work for work in matching if not days or any(_is_for(work, day) for day in days)]
+    if without_work:
+        print_note(f"Already closed or done: {', '.join(without_work)}")
+    return chosen
+
+
+def _is_settled(api: "JobApi", listed: Sequence["OpenWork"], day: str) -> bool:
+    """Return whether a day that lacks the wanted work is closed or done, apart from work with other values."""
+    from dts_client.http import Refused
+    from stage5_ops.automation.open_work.days.terminal import read_table
+
+    if any(_is_for(work, day) for work in listed):
+        return True
+    job_id = listed[0]["jobId"]
+    date = day.partition("T")[0]
+    try:
+        table = read_table(api.http, job_id, date)
+    except Refused:
+        # It is not a date, or the server has no table of days.
+        return False
+    cells = [cell for row in table["jobs"] if row["jobId"] == job_id for cell in row["days"]]
+    return any(cell["day"] == date and cell["state"] in ("closed", "done", "done-twice") for cell in cells)
 
 
 def _is_for(work: "OpenWork", day: str) -> bool:

@@ -49,11 +49,35 @@ def test_each_named_day_is_closed(dts: Dts, nights: Nights, monkeypatch: pytest.
     assert nights.owed() == ["pay 2026-06-04"]
 
 
+@pytest.mark.parametrize("day", [(), ("--day", MONDAY)])
+def test_with_one_day_or_none_the_last_note_wins(dts: Dts, nights: Nights, day: tuple[str, ...]) -> None:
+    assert dts("job", "close", "pay", *day, "--note", "default", "--note", "mine").exit_code == ExitCode.OK
+    closed = nights.state("pay.20260601T020000Z")["closed"]
+    assert closed
+    assert closed["note"] == "mine"
+
+
+def test_a_closed_or_done_day_does_not_keep_the_others_open(dts: Dts, nights: Nights) -> None:
+    dts("job", "close", "pay", "--day", MONDAY, "--note", "by hand")
+    settled = ("--day", MONDAY, "--day", "2026-06-03")
+    assert dts("job", "close", "pay", *settled, "--note", "again").exit_code == ExitCode.NOT_FOUND
+    for mistyped in ("2026-06-31", "2099-06-01", "monday"):
+        refused = dts("job", "close", "pay", "--day", mistyped, "--day", TUESDAY, "--note", "by hand")
+        assert refused.exit_code == ExitCode.NOT_FOUND
+
+    closing = dts("job", "close", "pay", *settled, "--day", TUESDAY, "--note", "by hand")
+
+    assert closing.exit_code == ExitCode.OK
+    assert f"Already closed or done: {MONDAY}, 2026-06-03" in closing.stderr
+    assert nights.owed() == []
+
+
 def test_closing_drops_no_day_note_or_value_silently(dts: Dts, nights: Nights) -> None:
     mistyped = dts("job", "close", "pay", "--day", "2026-06-20", "--day", MONDAY, "--note", "by hand")
     assert mistyped.exit_code == ExitCode.NOT_FOUND
     assert "no open work for '2026-06-20', so nothing was closed" in mistyped.stderr
-    assert dts("job", "close", "pay", "--note", "by hand", "--note", "at the bank").exit_code == ExitCode.USAGE
+    notes = ("--day", MONDAY, "--note", "by hand", "--day", TUESDAY, "--note", "at the bank")
+    assert dts("job", "close", "pay", *notes).exit_code == ExitCode.USAGE
     values = ("-p", f"day={MONDAY}", "-p", f"day={TUESDAY}")
     assert dts("job", "close", "pay", *values, "--note", "by hand").exit_code == ExitCode.NOT_FOUND
     assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
@@ -199,6 +223,11 @@ def test_one_region_of_a_day_is_closed(dts: Dts, nights: Nights) -> None:
     closing = dts("job", "close", "ship", "--day", "2026-06-04", "-p", "region=eu", "--note", "psql")
 
     assert "Closed: ship#1 for 2026-06-04 region=eu" in closing.stderr
+    assert [work["params"]["region"] for work in nights.open() if work["jobId"] == "ship"] == ["us"]
+
+    nights.fail("eu", "2026-06-05")
+    both = dts("job", "close", "ship", "--day", "2026-06-04", "--day", "2026-06-05", "-p", "region=eu", "--note", "sql")
+    assert "Already closed or done: 2026-06-04" in both.stderr
     assert [work["params"]["region"] for work in nights.open() if work["jobId"] == "ship"] == ["us"]
 
 
