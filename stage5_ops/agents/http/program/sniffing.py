@@ -11,6 +11,7 @@ VALID_PER_INVALID = 4
 """A text has at least so many characters beyond ASCII for each invalid byte."""
 
 _XML_START = b"<?xml"
+_FIRST_OF_THREE_BYTES = "\u0800"
 _BEGINNINGS = (*FILE_SIGNATURES, codecs.BOM_UTF8, codecs.BOM_UTF32_BE, _XML_START)
 _PLAIN_ASCII = re.compile(rb"[\t\n\r -~]*")
 _BINARY_CHARACTERS = re.compile("[\0\x04-\x06\x0e-\x19\x7f-\x9f]")
@@ -24,6 +25,11 @@ def may_grow(first: bytes) -> bool:
     return any(beginning.startswith(first) for beginning in _BEGINNINGS)
 
 
+def has_file_signature(first: bytes) -> bool:
+    """A JSP or a PHP script often writes empty lines before the file."""
+    return first.lstrip().startswith(FILE_SIGNATURES)
+
+
 def is_plain(piece: bytes, codec: str, output_encoding: str) -> bool:
     """Return whether a piece is ASCII text that a conversion would not change."""
     if not _PLAIN_ASCII.fullmatch(piece):
@@ -31,9 +37,15 @@ def is_plain(piece: bytes, codec: str, output_encoding: str) -> bool:
     return piece.decode(codec, "replace").encode(output_encoding, "replace") == piece
 
 
-def is_sample_complete(sample: bytes) -> bool:
+def is_sample_complete(sample: bytes, codec: str) -> bool:
     """The end of a line completes it too, because the next line of a slow answer can take minutes."""
-    return len(sample) >= _end_of_sample(sample) or sample.endswith(b"\n")
+    if len(sample) >= _end_of_sample(sample):
+        return True
+    if not sample.endswith(b"\n"):
+        return False
+    # A few words in GBK can be valid UTF-8 by chance, but hardly with characters of three bytes.
+    may_be_chance = codec == "gb18030" and _is_utf8(sample) and max(sample.decode()) < _FIRST_OF_THREE_BYTES
+    return not may_be_chance
 
 
 def looks_like_text(sample: bytes, codec: str) -> bool:
@@ -42,7 +54,7 @@ def looks_like_text(sample: bytes, codec: str) -> bool:
     text = _decode(sample, codec, "replace")
     if text is None or _BINARY_CHARACTERS.search(text) or _has_many_invalid_bytes(text):
         return False
-    return codec.startswith("utf") or not _is_mislabelled_utf8(sample, codec)
+    return codec.startswith("utf-8") or not _is_utf8(sample)
 
 
 def _has_many_invalid_bytes(text: str) -> bool:
@@ -52,13 +64,10 @@ def _has_many_invalid_bytes(text: str) -> bool:
     return invalid * VALID_PER_INVALID > valid
 
 
-def _is_mislabelled_utf8(sample: bytes, codec: str) -> bool:
+def _is_utf8(sample: bytes) -> bool:
+    """Return whether it is valid UTF-8 with more than ASCII. A NUL byte points to UTF-16 or UTF-32 instead."""
     text = _decode(sample, "utf-8") or ""
-    # Java's servers name this charset if the application has named none.
-    if codec == "iso8859-1":
-        return not text.isascii()
-    # A few words in GBK can be valid UTF-8 by chance, but hardly with characters of three bytes.
-    return any(len(character.encode()) >= 3 for character in text)
+    return not text.isascii() and "\0" not in text
 
 
 def _end_of_sample(sample: bytes) -> int:

@@ -25,7 +25,7 @@ class Place(Enum):
     """Where an answer has the words."""
 
     TEXT = auto()
-    """In what a reader sees, or anywhere if the words contain markup themselves."""
+    """In what a reader sees, in the name of real data, or anywhere if the words contain markup themselves."""
     KEY = auto()
     MARKUP = auto()
     NOWHERE = auto()
@@ -37,24 +37,35 @@ def find_words(answer: str, words: str) -> Place:
     if _MARKUP_IN_WORDS.search(words):
         return Place.TEXT if is_literal else Place.NOWHERE
     text, documents = _split_off_json(answer)
-    keys, values = _json_strings(documents)
+    members, values = _json_contents(documents)
     is_markup = bool(_MARKUP_IN_ANSWER.search(text))
     if any(_reads_as(reading, words) for reading in (values, *_decoded_texts(text, is_markup=is_markup))):
         return Place.TEXT
     if not is_literal:
         return Place.NOWHERE
+    # Most calls don't get here, and each call starts this program.
+    from stage5_ops.agents.http.program.named_data import says_no, xml_affirms
+
+    pattern = _pattern_of(words)
     if has_words(text.replace("\r\n", "\n"), words):
         has_syntax = any(character in words for character in '<>"')
-        return Place.MARKUP if is_markup and not has_syntax else Place.TEXT
-    # Other literal words include JSON's own punctuation, like `"ok"` or `[]`.
-    return Place.KEY if has_words(keys, words) else Place.TEXT
+        if has_syntax or not is_markup:
+            return Place.TEXT
+        return Place.TEXT if xml_affirms(answer, lambda name: bool(pattern.search(name))) else Place.MARKUP
+    is_denied = any(pattern.search(key) and says_no(value) for key, value in members)
+    # Other literal words are the key of real data, or include JSON's own punctuation, like `"ok"` or `[]`.
+    return Place.KEY if is_denied else Place.TEXT
 
 
 def has_words(text: str, words: str) -> bool:
     """The word "ok" is not in "broken". Only ASCII counts, because Chinese has no blanks between words."""
+    return bool(_pattern_of(words).search(text))
+
+
+def _pattern_of(words: str) -> re.Pattern[str]:
     before = r"\b" if re.match(r"\w", words[0], re.ASCII) else ""
     after = r"\b" if re.match(r"\w", words[-1], re.ASCII) else ""
-    return bool(re.search(before + re.escape(words) + after, text, re.ASCII))
+    return re.compile(before + re.escape(words) + after, re.ASCII)
 
 
 def _reads_as(text: str, words: str) -> bool:
@@ -81,21 +92,21 @@ def _split_off_json(answer: str) -> tuple[str, list[Any]]:
     return "\n".join(lines), documents
 
 
-def _json_strings(documents: list[Any]) -> tuple[str, str]:
-    """Return all keys and all values. NUL separates them, so that no match spans two."""
+def _json_contents(documents: list[Any]) -> tuple[list[tuple[str, Any]], str]:
+    """Return each key with its value, and all values as one text. NUL separates those, so that no match spans two."""
     pending = list(documents)
-    keys: list[str] = []
+    members: list[tuple[str, Any]] = []
     values: list[str] = []
     while pending:
         value = pending.pop()
         if isinstance(value, dict):
-            keys += value
+            members += value.items()
             pending += value.values()
         elif isinstance(value, list):
             pending += value
         else:
             values.append(value if isinstance(value, str) else json.dumps(value))
-    return "\0".join(keys), "\0".join(values)
+    return members, "\0".join(values)
 
 
 def _decoded_texts(answer: str, *, is_markup: bool) -> list[str]:

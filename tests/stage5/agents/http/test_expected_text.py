@@ -51,6 +51,16 @@ FOUND = {
     "words with an attribute": ('state="OK"', '<a state="OK"/>', XML),
     "words with a key": ('"code":0', '{"code":0}', JSON),
     "words in quotes": ('"ok"', '{"state":"ok"}', JSON),
+    "true": ("success", '{"success": true}', JSON),
+    "nested": ("success", '{"data": {"success": true}}', JSON),
+    "count": ("success", '{"success": 17, "failed": 0}', JSON),
+    "id": ("orderId", '{"orderId":"A17"}', JSON),
+    "list": ("rows", '{"rows": [{"id": 0}]}', JSON),
+    "true element": ("success", "<r><success>true</success><errors>0</errors></r>", XML),
+    "value of an attribute": ("success", '<?xml version="1.0"?><result status="success" errors="0"/>', XML),
+    "true attribute": ("success", '\n<?xml version="1.0" encoding="GBK"?><result success="true"/>', HTML),
+    "empty element": ("ImportResponse", "<s:Envelope><s:Body><ImportResponse/></s:Body></s:Envelope>", XML),
+    "element with children": ("Imported", "<r><Imported><errors>0</errors></Imported></r>", XML),
 }
 DOUBTFUL = {
     "login": (LOGIN, HTML, IN_MARKUP),
@@ -59,17 +69,29 @@ DOUBTFUL = {
     "style": ("<style>.success {color: green}</style>Error", HTML, IN_MARKUP),
     "comment": ("<!-- a > success -->Error", HTML, IN_MARKUP),
     "attribute": ('<img alt="a > success">Error', HTML, IN_MARKUP),
-    "xml": ("<r><success>true</success></r>", XML, 'write `text: "<success>true</success>"`'),
+    "xml": ("<r><success>false</success></r>", XML, 'write `text: "<success>true</success>"`'),
     "soap": ("<s:Body><m:success>false</m:success></s:Body>", XML, '`text: "<m:success>true</m:success>"`'),
     "false": ('{"success": false, "code": 500}', JSON, 'the answer has "success": false, which looks like a failure'),
     "false as html": ('{"success": false}', HTML, FLAG),
     "false and a message": ('{"success": false, "msg": "no success"}', JSON, "looks like a failure"),
-    "true": ('{"success": true}', JSON, FLAG),
-    "nested": ('{"data": {"success": true}}', JSON, '`json: {"data": {"success": true}}`'),
+    "nested": ('{"data": {"success": false}}', JSON, '`json: {"data": {"success": true}}`'),
     "after a notice of PHP": (NOTICE + '{"success":false}', HTML, "Write the key with its quotes and its value"),
     "ndjson": ('{"rows":1}\n{"success":false}\n', JSON, "Write the key with its quotes and its value"),
     "only a script": ("<script>success()</script>", HTML, IN_MARKUP),
-    "count": ('{"success": 17}', JSON, "Say in `expect.json` what a good answer contains"),
+    "count": ('{"success": 0}', JSON, "Say in `expect.json` what a good answer contains"),
+    **{
+        f"value {value}": (f'{{"success": {value}}}', JSON, "`expect.json`")
+        for value in ("null", "0.0", '""', "[]", "{}", '"False"', '"0"', '"N"', '"failed"')
+    },
+    "one of two": ('[{"success": true}, {"success": false}]', JSON, "only in a key"),
+    "element with 0": ("<r><success> 0 </success></r>", XML, IN_MARKUP),
+    "element with cdata": ("<r><success><![CDATA[false]]></success></r>", XML, IN_MARKUP),
+    "nil element": ('<r><success xsi:nil="true"/></r>', XML, IN_MARKUP),
+    "false attribute": ('<result success="false"/>', XML, IN_MARKUP),
+    "false property": ('<r><property name="success" value="false"/></r>', XML, IN_MARKUP),
+    "namespace": ('<Fault xmlns="urn:success"/>', XML, IN_MARKUP),
+    "comment in xml": ("<r><!-- success --></r>", XML, IN_MARKUP),
+    "xhtml": (f'<?xml version="1.0"?><html>{LOGIN}</html>', XML, IN_MARKUP),
 }
 MISSING = {
     "two values": ("Import done", '["Import", "done"]'),
@@ -130,7 +152,7 @@ def test_a_key_in_quotes_does_not_hide_that_it_is_false(words: str, call: Caller
 
 
 def test_a_key_with_any_value_can_be_expected_as_the_warning_says(call: Caller, app: Application) -> None:
-    app.answers(whole(b'{"orderId": "A17"}'))
+    app.answers(whole(b'{"orderId": null}'))
     (warning,) = call({"url": app.url, "expect": {"text": "orderId"}}).result().warnings
     assert warning.message.endswith("""write `text: '"orderId":'`""")
     result = call({"url": app.url, "expect": {"text": '"orderId":'}}).result()
@@ -145,7 +167,7 @@ def test_a_key_is_enough_beside_a_test_of_the_json(call: Caller, app: Applicatio
 
 @pytest.mark.parametrize("secret", ["hunter2hunter2", 'hunter2"geheimä', "hunter2" * 200])
 def test_a_warning_has_no_secret(secret: str, call: Caller, app: Application) -> None:
-    app.answers(whole(json.dumps({secret: {"success": True}}).encode()))
+    app.answers(whole(json.dumps({secret: {"success": False}}).encode()))
     (warning,) = call({"url": app.url, "expect": {"text": "success"}}, secret).result().warnings
     assert "hunter2" not in warning.message
 
