@@ -22,8 +22,6 @@ from dts_client.workflows import LOOK_EVERY, prefer_wait, rest_until
 from dts_client.workflows import PATH as WORKFLOWS
 
 PATH = "/api/v1/jobs"
-_READS_REPEATS = {"User-Agent": "dts-client (reads repeats)"}
-"""For older clients, the server also puts the repeats of a new run into its `warning`."""
 PAGE = 100
 JOBS_PAGE = 1000
 """The largest page that the API allows, because it checks all jobs for failures with each page."""
@@ -93,9 +91,7 @@ class Jobs:
         """
         body = {"params": params_document(params or {}), "requestId": request_id or uuid.uuid4().hex}
         choice = followers_field(followers=followers)
-        start = partial(
-            self._http.ask, "POST", f"{item_path(PATH, job_id)}/runs", body | choice, headers=_READS_REPEATS
-        )
+        start = partial(self._http.ask, "POST", f"{item_path(PATH, job_id)}/runs", body | choice)
         try:
             started = start_once(self._http, start, again=again)
         except Unanswered as lost:

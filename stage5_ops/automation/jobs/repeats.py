@@ -129,20 +129,19 @@ class Repeats:
             for ref, state in states.items()
         }
 
-    def is_warning(self, job_id: str, repeat: Repeat) -> bool:
-        """Return whether a run of this job gets a warning for the repeat.
+    def lines(self, job_id: str, repeats: Sequence[Repeat]) -> RepeatLines:
+        """Return what a run of this job stores about its repeats. `job_id` is '' for a workflow that names jobs.
 
         A warning reaches the receivers of failures, and stops pipelines. So it needs `repair: all` in the definition.
         Work that `once` skips is never one.
         """
-        if as_started(repeat).get("once"):
-            return False
-        return self._declares_all(job_id) or (repeat["place"] == "step" and self._declares_all(repeat["jobId"]))
-
-    def lines(self, job_id: str, repeats: Sequence[Repeat]) -> RepeatLines:
-        """Return what a run of this job stores about its repeats. `job_id` is '' for a workflow that names jobs."""
         repeats = list(map(as_started, repeats))
-        warned = [repeat for repeat in repeats if self.is_warning(job_id, repeat)]
+        warned = [
+            repeat
+            for repeat in repeats
+            if not repeat.get("once")
+            if self._declares_all(job_id) or (repeat["place"] == "step" and self._declares_all(repeat["jobId"]))
+        ]
         others = [repeat for repeat in repeats if repeat not in warned]
         return RepeatLines(encode_repeats(warned), encode_repeats(others))
 

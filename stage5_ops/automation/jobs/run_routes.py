@@ -1,7 +1,6 @@
 """The runs of jobs in the REST API: start one, wait for it, and list them. Internal."""
 
 import re
-from collections.abc import Iterator
 from contextlib import suppress
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
@@ -28,8 +27,6 @@ from stage5_ops.automation.jobs.values import message_of
 from stage5_ops.base.runs import RunRef
 
 _SHOWN = ("taskId", "workflowId", "warning", "note", "each")
-_OLD_CLIENT = "dts-client"
-"""The User-Agent of `run_job` before 0.25.0."""
 
 
 def run_job(context: Context, request: Request) -> Reply:
@@ -64,20 +61,9 @@ def run_job(context: Context, request: Request) -> Reply:
     document = {name: value for name, value in started.items() if name in _SHOWN} | {"status": status}
     if "repeats" in started:
         document["warnings"] = list(map(repeat_text, started["repeats"]))
-    clauses = [started.get("warning"), started.get("paused"), *_for_old_client(request, started)]
-    if any(clauses):
-        document["warning"] = in_sequence(filter(None, clauses))
+    if "paused" in started:
+        document["warning"] = in_sequence(filter(None, [started.get("warning"), started["paused"]]))
     return Reply(document, 201, headers) if new else Reply(document | {"existed": True}, 200, headers)
-
-
-def _for_old_client(request: Request, started: Started) -> Iterator[str]:
-    """Yield the repeats that `dts run` of 0.22.0 would miss. It prints `warning` after the words "this run"."""
-    if request.headers.get("User-Agent") != _OLD_CLIENT:
-        return
-    for repeat in started.get("repeats", ()):
-        if not repeat.get("isWarning") and not repeat.get("once"):
-            text = repeat_text(repeat)
-            yield text.removeprefix("this run ") if repeat["place"] == "job" else f"has a repeat: {text}"
 
 
 def list_job_runs(context: Context, request: Request) -> Reply:

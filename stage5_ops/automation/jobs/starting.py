@@ -256,10 +256,7 @@ class JobStarter:
             (stored,) = self._store.submit([check.recorded_in(run, repeats)], request.started_by, self._ids)
         answer = stored.answer
         if answer is Answer.OK:
-            marked: list[Repeat] = [
-                repeat | {"isWarning": check.is_warning(revision.job_id, repeat)} for repeat in repeats
-            ]
-            started = self._started(run, request.run_id, marked)
+            started = self._started(run, request.run_id, repeats)
             return started if cause else self._with_note(started, run, revision)
         # Only `_earlier` can tell whether what has this id is a run of this job.
         answer = Answer.CONFLICT if answer is Answer.SAME else answer

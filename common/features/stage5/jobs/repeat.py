@@ -25,8 +25,6 @@ class Repeat(TypedDict):
     """Whether its job has `once`, so that the work is skipped or refused, and not done twice."""
     onceNames: NotRequired[list[str]]
     """The parameters of the `once` that would prevent it."""
-    isWarning: NotRequired[bool]
-    """In the answer to a start: whether the run has it among its `warnings`."""
 
 
 def as_started(repeat: Repeat) -> Repeat:
