@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
+from typing import Literal
 
 UNAUDITED = "UNAUDITED"
 """The third value of the answer OK, if the script could not add the entry."""
@@ -14,8 +15,8 @@ class ScriptEntries:
 
     encoded: str
     """The JSON that scripts/lib/audit.lua reads."""
-    is_taken: bool = False
-    """Whether a script adds the entries. If none does, the operation adds them after its change."""
+    state: Literal["offered", "taken", "declined"] = "offered"
+    """While they are `offered`, no script has run. If they are `declined`, the operation adds them after its change."""
 
 
 offered_entries = ContextVar[ScriptEntries | None]("offered_entries", default=None)
@@ -27,14 +28,19 @@ def take_entries() -> str:
     entries = offered_entries.get()
     if entries is None:
         return ""
-    entries.is_taken = True
+    entries.state = "taken"
     return entries.encoded
 
 
+def decline_entries() -> None:
+    """Leave the offered entries to the operation."""
+    if entries := offered_entries.get():
+        entries.state = "declined"
+
+
 def return_unwritten_entries(replies: Sequence[list[str]]) -> None:
-    """Leave the entries to the operation if the script could not add them, and remove that note from its replies."""
-    entries = offered_entries.get()
+    """Decline the entries if the script could not add them, and remove that note from its replies."""
     for reply in replies:
-        if entries and reply[2:] == [UNAUDITED]:
-            entries.is_taken = False
+        if reply[2:] == [UNAUDITED]:
+            decline_entries()
             reply.pop()

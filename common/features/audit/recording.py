@@ -84,14 +84,15 @@ class AuditRecorder:
         try:
             result = change()
         except Unanswered:
-            if not (offer and offer.is_taken):
-                # The change may have been made.
+            # The change may have been made. But new work is either stored with its entries, or not at all.
+            if offer is None or offer.state == "declined":
                 self.later(if_unanswered())
             raise
         finally:
             offered_entries.reset(token)
         # Also without entries: those of an earlier call may be unwritten.
-        self.record([] if offer and offer.is_taken else entries_for(result))
+        is_recorded = offer is not None and offer.state == "taken"
+        self.record([] if is_recorded else entries_for(result))
         return result
 
     def record(self, entries: Sequence[AuditEntry]) -> None:

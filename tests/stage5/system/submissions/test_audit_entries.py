@@ -16,6 +16,7 @@ from common.service.store_service import StoreService
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import source
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.starting import JobStarter
 from stage5_ops.system.submissions.operations import Sender, StoreSubmissions
 from tests.stage4.api.conftest import ApiBackend, ApiClient
 from tests.stage5.automation.jobs.conftest import DAY, RELEASE, REPORT, api, backend, make_api, put, start
@@ -50,6 +51,10 @@ def entries(store: TaskStore, verb: str, project: str = "") -> list[list[str]]:
 
 def tasks(*task_ids: str, **fields: Any) -> list[Submission]:
     return [Submission.of(task_id=task_id, content="true", **fields) for task_id in task_ids]
+
+
+def lose_answer(*_: object) -> None:
+    raise Unanswered("the store was killed")
 
 
 def sender(request_id: str) -> Sender:
@@ -126,6 +131,29 @@ def test_a_broken_log_refuses_no_work_and_gets_the_entries_later(api: ApiClient,
     backend.service.cancel(["a"], "api/ann")
     assert entries(backend.store, "job.run") == [["release", run_id]]
     assert entries(backend.store, "task") == [["a"], ["a"]]
+
+
+@pytest.mark.parametrize(("count", "recorded"), [(1, 0), (SCRIPT_BATCH_SIZE + 1, 1)])
+def test_after_a_lost_answer_only_a_large_batch_is_recorded_as_possibly_stored(
+    backend: ApiBackend, monkeypatch: pytest.MonkeyPatch, count: int, recorded: int
+) -> None:
+    with monkeypatch.context() as outage:
+        outage.setattr(TaskStore, "_call_in_batches", lose_answer)
+        with pytest.raises(Unanswered):
+            backend.service.submit_all(tasks(*(f"t{number}" for number in range(count))), "api/ann")
+    backend.service.cancel(["unknown"], "api/ann")
+    assert len(entries(backend.store, "task.submit")) == recorded
+
+
+def test_a_run_that_fails_before_its_script_has_no_entry(
+    api: ApiClient, backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    put(api, "release", RELEASE)
+    with monkeypatch.context() as outage:
+        outage.setattr(JobStarter, "start", lose_answer)
+        assert api("POST", "/api/v1/jobs/release/runs", {}).code == "UNANSWERED"
+    run_id = start(api, "release")
+    assert entries(backend.store, "job.run") == [["release", run_id]]
 
 
 def test_a_lost_answer_neither_loses_nor_doubles_the_entry(server: RedisProcess) -> None:
