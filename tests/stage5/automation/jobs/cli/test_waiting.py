@@ -8,8 +8,6 @@ from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
 from tests.tools.cli.fake_agent import FakeAgent
 
-pytestmark = pytest.mark.long
-
 
 def succeeds(dts: Dts, agent: FakeAgent, *outputs: str) -> None:
     for output in outputs:
