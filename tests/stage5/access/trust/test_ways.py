@@ -158,7 +158,7 @@ CALLERS = {
     "stage5_ops/automation/reruns/from_step/starting.py start_rerun": "from_step",
     "stage5_ops/automation/reruns/retries.py retry_tasks": "retry retry_ids retry_filter",
     "stage5_ops/automation/reruns/retries.py _retry_without_followers": "retry retry_ids",
-    "stage5_ops/automation/webhooks/receiver.py _start": "hook",
+    "stage5_ops/automation/webhooks/receiver.py _start_and_audit": "hook",
     "stage5_ops/system/submissions/operations.py _store_and_audit": "group",
 }
 """The functions that use one of these, and the rows that try them."""
