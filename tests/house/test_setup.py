@@ -80,6 +80,15 @@ def test_an_installation_prints_one_line(tmp_path: Path) -> None:
     assert ended.stderr == "set-up: installing dts into .venv with pip; this can take a few minutes\n"
 
 
+def test_pip_goes_on_installing_after_the_environment_with_its_own_uv_is_activated(tmp_path: Path) -> None:
+    _fake_pip(tmp_path, "true")
+    programs = tmp_path / ".venv/bin"
+    _program(programs / "pip", "true")
+    _program(programs / "uv", "true")
+    ended = _set_up(tmp_path, "java", UV="uv", PATH=f"{programs}:{tmp_path}")
+    assert ended.stderr == "set-up: installing Java into .venv with pip; this can take a few minutes\n"
+
+
 def test_a_failed_installation_prints_all_output_of_pip(tmp_path: Path) -> None:
     _fake_pip(tmp_path, "echo Collecting redis; printf 'No such version' >&2; exit 1")
     ended = _set_up(tmp_path)
