@@ -11,7 +11,9 @@ VALID_PER_INVALID = 4
 """A text has at least so many characters beyond ASCII for each invalid byte."""
 
 _XML_START = b"<?xml"
-_FIRST_OF_THREE_BYTES = "\u0800"
+_HIGH_BYTES = bytes(range(128, 256))
+_NO_CHANCE = re.compile("[^\0-\u07ff]|[A-Za-z][À-ž]|[À-ž][a-z]")
+"""A character of three bytes, or an accented letter in a Latin word."""
 _BEGINNINGS = (*FILE_SIGNATURES, codecs.BOM_UTF8, codecs.BOM_UTF32_BE, _XML_START)
 _PLAIN_ASCII = re.compile(rb"[\t\n\r -~]*")
 _BINARY_CHARACTERS = re.compile("[\0\x04-\x06\x0e-\x19\x7f-\x9f]")
@@ -37,15 +39,9 @@ def is_plain(piece: bytes, codec: str, output_encoding: str) -> bool:
     return piece.decode(codec, "replace").encode(output_encoding, "replace") == piece
 
 
-def is_sample_complete(sample: bytes, codec: str) -> bool:
+def is_sample_complete(sample: bytes) -> bool:
     """The end of a line completes it too, because the next line of a slow answer can take minutes."""
-    if len(sample) >= _end_of_sample(sample):
-        return True
-    if not sample.endswith(b"\n"):
-        return False
-    # A few words in GBK can be valid UTF-8 by chance, but hardly with characters of three bytes.
-    may_be_chance = codec == "gb18030" and _is_utf8(sample) and max(sample.decode()) < _FIRST_OF_THREE_BYTES
-    return not may_be_chance
+    return len(sample) >= _end_of_sample(sample) or sample.endswith(b"\n")
 
 
 def looks_like_text(sample: bytes, codec: str) -> bool:
@@ -54,7 +50,7 @@ def looks_like_text(sample: bytes, codec: str) -> bool:
     text = _decode(sample, codec, "replace")
     if text is None or _BINARY_CHARACTERS.search(text) or _has_many_invalid_bytes(text):
         return False
-    return codec.startswith("utf-8") or not _is_utf8(sample)
+    return codec.startswith("utf-8") or not _is_mislabelled_utf8(sample, codec)
 
 
 def _has_many_invalid_bytes(text: str) -> bool:
@@ -64,10 +60,14 @@ def _has_many_invalid_bytes(text: str) -> bool:
     return invalid * VALID_PER_INVALID > valid
 
 
-def _is_utf8(sample: bytes) -> bool:
-    """Return whether it is valid UTF-8 with more than ASCII. A NUL byte points to UTF-16 or UTF-32 instead."""
+def _is_mislabelled_utf8(sample: bytes, codec: str) -> bool:
     text = _decode(sample, "utf-8") or ""
-    return not text.isascii() and "\0" not in text
+    # A NUL byte points to UTF-16 or UTF-32.
+    if text.isascii() or "\0" in text:
+        return False
+    # In a charset like GBK, a few words can be valid UTF-8 by chance.
+    is_single_byte = len(_decode(_HIGH_BYTES, codec, "replace") or "") == len(_HIGH_BYTES)
+    return is_single_byte or bool(_NO_CHANCE.search(text))
 
 
 def _end_of_sample(sample: bytes) -> int:

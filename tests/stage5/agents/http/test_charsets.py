@@ -14,6 +14,7 @@ CSV = "城市,金额\r\n北京,5\r\n"
 EXCEL = "application/vnd.ms-excel;charset="
 STREAM = "application/octet-stream;charset="
 BOM = b"\xef\xbb\xbf"
+LONG_CSV = "id,状态\n" + "1,ok\n" * 300 + "2,失败了\n"
 TEXTS: dict[str, tuple[str, bytes, str]] = {
     "excel": (EXCEL + "GBK", CSV.encode("gbk"), CSV),
     "stream": (STREAM + "GBK", CSV.encode("gbk"), CSV),
@@ -22,6 +23,9 @@ TEXTS: dict[str, tuple[str, bytes, str]] = {
     "latin-1": (EXCEL + "ISO-8859-1", b"M\xfcller;5\n", "Müller;5\n"),
     "cut at the end of the sample": (EXCEL + "GBK", ("北a" + "京" * 2000).encode("gbk"), "北a" + "京" * 2000),
     "long ascii beginning": (EXCEL + "GBK", b"1,2\n" * 2000 + CSV.encode("gbk"), "1,2\n" * 2000 + CSV),
+    "gbk that is also utf-8": (EXCEL + "GBK", "茅台".encode("gbk"), "茅台"),
+    "a name in gbk that is also utf-8": (EXCEL + "GBK", "id,name\n1,郑伟\n".encode("gbk"), "id,name\n1,郑伟\n"),
+    "gbk long after a header that is also utf-8": (EXCEL + "GBK", LONG_CSV.encode("gbk"), LONG_CSV),
     "gbk whose first line is also utf-8": (EXCEL + "GBK", f"茅台\n{CSV}".encode("gbk"), f"茅台\n{CSV}"),
     "windows-1252": (EXCEL + "windows-1252", b"M\xfcller;5 \x80\n", "Müller;5 €\n"),
     "hive's separator": (STREAM + "GBK", "北京\x015\n".encode("gbk"), "北京\x015\n"),
@@ -50,6 +54,7 @@ FILES: dict[str, tuple[str, bytes]] = {
     "utf-8 called gbk": (EXCEL + "GBK", "北京,5\n".encode()),
     "umlaut called gbk": (EXCEL + "GBK", "name\nMüller\n".encode()),
     "umlaut called windows-1252": (EXCEL + "windows-1252", "name\nMüller\n".encode()),
+    "degrees called windows-1252": (EXCEL + "windows-1252", "5 °\n".encode()),
     "umlaut called utf-16": (EXCEL + "UTF-16", "Müller;50\n".encode()),
     "utf-8 with a mark": (STREAM + "UTF-8", BOM + CSV.encode()),
     "pdf after the empty lines of a jsp": (STREAM + "ISO-8859-1", b"\r\n\r\n%PDF-1.4\n%\xe2\xe3\xcf\xd3\n1 0 obj\n"),
