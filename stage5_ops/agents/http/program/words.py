@@ -37,24 +37,27 @@ def find_words(answer: str, words: str) -> Place:
     if _MARKUP_IN_WORDS.search(words):
         return Place.TEXT if is_literal else Place.NOWHERE
     text, documents = _split_off_json(answer)
-    members, values = _json_contents(documents)
+    values = _json_values(documents)
     is_markup = bool(_MARKUP_IN_ANSWER.search(text))
     if any(_reads_as(reading, words) for reading in (values, *_decoded_texts(text, is_markup=is_markup))):
         return Place.TEXT
     if not is_literal:
         return Place.NOWHERE
     # Most calls don't get here, and each call starts this program.
-    from stage5_ops.agents.http.program.named_data import says_no, xml_affirms
+    from stage5_ops.agents.http.program.named_data import json_denies, xml_affirms
 
     pattern = _pattern_of(words)
+
+    def is_in(name: str) -> bool:
+        return bool(pattern.search(name))
+
     if has_words(text.replace("\r\n", "\n"), words):
         has_syntax = any(character in words for character in '<>"')
         if has_syntax or not is_markup:
             return Place.TEXT
-        return Place.TEXT if xml_affirms(answer, lambda name: bool(pattern.search(name))) else Place.MARKUP
-    is_denied = any(pattern.search(key) and says_no(value) for key, value in members)
+        return Place.TEXT if xml_affirms(answer, words, is_in) else Place.MARKUP
     # Other literal words are the key of real data, or include JSON's own punctuation, like `"ok"` or `[]`.
-    return Place.KEY if is_denied else Place.TEXT
+    return Place.KEY if json_denies(documents, is_in) else Place.TEXT
 
 
 def has_words(text: str, words: str) -> bool:
@@ -92,21 +95,19 @@ def _split_off_json(answer: str) -> tuple[str, list[Any]]:
     return "\n".join(lines), documents
 
 
-def _json_contents(documents: list[Any]) -> tuple[list[tuple[str, Any]], str]:
-    """Return each key with its value, and all values as one text. NUL separates those, so that no match spans two."""
+def _json_values(documents: list[Any]) -> str:
+    """Return all values as one text. NUL separates them, so that no match spans two."""
     pending = list(documents)
-    members: list[tuple[str, Any]] = []
     values: list[str] = []
     while pending:
         value = pending.pop()
         if isinstance(value, dict):
-            members += value.items()
             pending += value.values()
         elif isinstance(value, list):
             pending += value
         else:
             values.append(value if isinstance(value, str) else json.dumps(value))
-    return members, "\0".join(values)
+    return "\0".join(values)
 
 
 def _decoded_texts(answer: str, *, is_markup: bool) -> list[str]:

@@ -55,11 +55,12 @@ FOUND = {
     "nested": ("success", '{"data": {"success": true}}', JSON),
     "count": ("success", '{"success": 17, "failed": 0}', JSON),
     "id": ("orderId", '{"orderId":"A17"}', JSON),
+    "beside no errors": ("orderId", '{"errors": [], "default": {"orderId": 7}}', JSON),
     "list": ("rows", '{"rows": [{"id": 0}]}', JSON),
     "true element": ("success", "<r><success>true</success><errors>0</errors></r>", XML),
     "value of an attribute": ("success", '<?xml version="1.0"?><result status="success" errors="0"/>', XML),
     "true attribute": ("success", '\n<?xml version="1.0" encoding="GBK"?><result success="true"/>', HTML),
-    "empty element": ("ImportResponse", "<s:Envelope><s:Body><ImportResponse/></s:Body></s:Envelope>", XML),
+    "empty answer of soap": ("ImportResponse", "<s:Envelope><s:Body><ImportResponse/></s:Body></s:Envelope>", XML),
     "element with children": ("Imported", "<r><Imported><errors>0</errors></Imported></r>", XML),
 }
 DOUBTFUL = {
@@ -81,9 +82,15 @@ DOUBTFUL = {
     "count": ('{"success": 0}', JSON, "Say in `expect.json` what a good answer contains"),
     **{
         f"value {value}": (f'{{"success": {value}}}', JSON, "`expect.json`")
-        for value in ("null", "0.0", '""', "[]", "{}", '"False"', '"0"', '"N"', '"failed"')
+        for value in ("null", "-2", "0.0", '""', "[]", "{}", '"False"', '"0"', '"N"', '"failed"')
     },
     "one of two": ('[{"success": true}, {"success": false}]', JSON, "only in a key"),
+    "key in a list of errors": ('{"errors": [{"success": ["is required"]}]}', JSON, "`expect.json`"),
+    "element in a fault": ("<s:Fault><detail><success>17</success></detail></s:Fault>", XML, IN_MARKUP),
+    "attribute of an error": ('<r><error field="success"/></r>', XML, IN_MARKUP),
+    "part of an attribute": ('<result status="no success"/>', XML, IN_MARKUP),
+    "empty element": ("<r><success/></r>", XML, IN_MARKUP),
+    "nil element with another prefix": ('<r><success i:nil="true"/></r>', XML, IN_MARKUP),
     "element with 0": ("<r><success> 0 </success></r>", XML, IN_MARKUP),
     "element with cdata": ("<r><success><![CDATA[false]]></success></r>", XML, IN_MARKUP),
     "nil element": ('<r><success xsi:nil="true"/></r>', XML, IN_MARKUP),
