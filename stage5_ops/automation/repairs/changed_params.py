@@ -3,10 +3,12 @@
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from datetime import date
 from functools import cache
 
 from common.domain.errors import Rejected
 from common.domain.status import Status
+from common.features.schedules.schedule import Schedule
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
@@ -16,8 +18,9 @@ from stage5_ops.automation.jobs.chains import Params
 from stage5_ops.automation.jobs.once_advice import once_names, schedules_of
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
+from stage5_ops.automation.jobs.schedule_days import ScheduleDays
 from stage5_ops.automation.jobs.store import JobStore
-from stage5_ops.automation.open_work.model import OpenWork, WorkRun, WorkState
+from stage5_ops.automation.open_work.model import OpenWork, WorkRun, WorkState, dates_in
 from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
 from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.reasons import reason
@@ -59,7 +62,8 @@ class ChangedParams:
             if not state["dated"]:
                 continue
             if (done := state["doneBy"]) and not self._is_other_work(item, done, other):
-                return reason("done-changed", _done_in_other_revision(done["name"], other.params, item.params))
+                params = self._start_of(done)[0] or other.params
+                return reason("done-changed", _done_in_other_revision(done["name"], params, item.params))
             if (running := state["running"]) and not self._is_other_work(item, running, other):
                 return reason("running", running["name"])
         return None
@@ -73,15 +77,19 @@ class ChangedParams:
         lacking = self._own_names(item) - found_as.params.keys()
         if not lacking:
             return False
-        reader = RunReader(self._store)
-        (stored,) = reader.fields([RunRef.of(run)], StoredRun.job_params_json, StoredRun.job_started_by)
-        params = json.loads(stored.job_params_json or "{}")
+        params, started_by = self._start_of(run)
         if not any(name in params and params[name] != item.params[name] for name in lacking):
             return False
-        starter, _, schedule_id = stored.job_started_by.partition(":")
+        starter, _, schedule_id = started_by.partition(":")
         if starter == "schedule" and schedule_id != item.schedule and self._schedule(schedule_id):
             return True
         return not self._doubtful_names(item, params)
+
+    def _start_of(self, run: WorkRun) -> tuple[Params, str]:
+        """Return the values of a run and its starter. Both are empty if the store no longer has it."""
+        reader = RunReader(self._store)
+        (stored,) = reader.fields([RunRef.of(run)], StoredRun.job_params_json, StoredRun.job_started_by)
+        return json.loads(stored.job_params_json or "{}"), stored.job_started_by
 
     def _own_names(self, item: Item) -> set[str]:
         """Return the parameters in which its schedule or leader has chosen another value than their default."""
@@ -129,14 +137,23 @@ class ChangedParams:
         return [] if self._is_work_of_other_schedule(item, done) else differing
 
     def _is_work_of_other_schedule(self, item: Item, done: Params) -> bool:
-        """Return whether these are exactly the values of another of the job's schedules, like that of a region."""
+        """Return whether these are exactly the values that another schedule has for that day, like that of a region."""
         current = self._revisions(item.job_id)[0]
         for stored in self._schedules_of(item.job_id):
             asked = {**stored.schedule.params, **self._dates(item, done)}
             with suppress(Rejected):
                 run = build_run(current, RunRequest(item.job_id, "", to_seconds(item.planned_at), asked)).job_run
-                if run and run.params == done and stored.schedule_id != item.schedule:
+                has_values = run and run.params == done and stored.schedule_id != item.schedule
+                if has_values and self._works_on(stored.schedule, self._dates(item, done)):
                     return True
+        return False
+
+    def _works_on(self, schedule: Schedule, dates: dict[str, str]) -> bool:
+        """A yearly schedule with the default batch size says nothing about a run in June."""
+        days = ScheduleDays(self._store, stored_jobs(self._store), schedule)
+        # What one revision declares as a date can be any text in another.
+        with suppress(ValueError, OverflowError):
+            return any(days.times_of(date.fromisoformat(day)) for day in dates_in(dates))
         return False
 
     def _read_once_names(self, job_id: str) -> list[str]:

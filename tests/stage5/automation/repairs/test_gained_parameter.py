@@ -58,6 +58,16 @@ def test_a_success_with_the_default_of_the_new_parameter_may_be_the_same_work(ni
     assert planned(nights) == LEFT_OUT
 
 
+def test_a_schedule_for_other_days_does_not_make_it_other_work(nights: Nights) -> None:
+    put_pay(nights, params=DAY, schedule=NIGHTLY)
+    put_pay(nights, **BATCH)
+    nights.service.put_schedule("yearly", Schedule.of(NIGHTLY | {"job": "pay", "cron": "0 3 1 1 *"}), "ann")
+    nights.fail("pay", MONDAY)
+    nights.finish(nights.run("pay", day=MONDAY))
+    (work,) = StoreRepairs.on(nights.service).plan_repair()["leftOut"]
+    assert "for the same dates with batch=10, " in work["reason"]["text"]
+
+
 def test_a_success_without_a_region_may_have_done_all_regions(nights: Nights) -> None:
     put_pay(nights, params=DAY, schedule=NIGHTLY)
     nights.finish(nights.run("pay", day=MONDAY))
