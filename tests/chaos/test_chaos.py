@@ -36,6 +36,7 @@ SMALL = (
 )
 
 
+@pytest.mark.needs("bwrap")
 @pytest.mark.timed(alone=True)
 def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
     binary_of: Callable[[str], Path], plain_topics: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
@@ -97,6 +98,12 @@ def test_an_unknown_fault_is_refused_with_the_known_ones(binary_of: Callable[[st
     assert shown.exit_code == 2
     assert "redis frozen" in shown.output
     assert "kafka" not in shown.output
+
+
+def test_a_machine_without_bubblewrap_is_refused_at_once(tmp_path: Path) -> None:
+    shown = CliRunner().invoke(chaos, list(SMALL), env={"PATH": str(tmp_path)})
+    assert shown.exit_code == 2
+    assert "apt install bubblewrap" in shown.output
 
 
 class RecordingInjector:
