@@ -66,12 +66,13 @@ class StoreBaseline:
         self._run(self._ends[number : number + 1])
 
     def _submit(self, submissions: Sequence[tuple[list[str], list[str | int]]]) -> None:
-        keys, bound = self.keys, Limits().pending
+        keys, no_audit_entries = self.keys, ""
+        shared_args: list[str | int] = [Limits().pending, 1, 0, no_audit_entries]
         shared = [keys.all_tasks, keys.pending, keys.pending_wakeup, keys.delayed, keys.expiring]
         for part in batches(submissions, SCRIPT_BATCH_SIZE):
             its_own = [key for own, _ in part for key in own]
             self._scripts.call(
-                "submit", BY, [*shared, *its_own], [bound, 1, 0, *(arg for _, own in part for arg in own)]
+                "submit", BY, [*shared, *its_own], [*shared_args, *(arg for _, own in part for arg in own)]
             )
 
     def _run(self, ends: list[FinishedAttempt]) -> None:
