@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any, Protocol
 
 import pytest
-from fakeredis import FakeRedis, FakeServer
+from fakeredis import FakeRedis
 from redis import Redis
 
 from common.transports.redis.client import ANSWER_WITHIN, CLIENT_OPTIONS, connect
+from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.servers.redis import redis_answers, redis_command
 from dts_tools.lab.until import until
@@ -48,7 +49,7 @@ class FakeRedisServer:
     kind = "fake"
 
     def __init__(self) -> None:
-        self._server = FakeServer()
+        self._server = SharedFakeServer()
 
     def client(self, **options: Any) -> Redis:
         return FakeRedis(server=self._server, **CLIENT_OPTIONS)

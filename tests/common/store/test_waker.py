@@ -5,7 +5,7 @@ from contextlib import closing, contextmanager
 from typing import Any
 
 import pytest
-from fakeredis import FakeRedis, FakeServer
+from fakeredis import FakeRedis
 from redis import Redis
 
 from common.clock import SystemClock
@@ -15,6 +15,7 @@ from common.startup.waker import AWAKE_MARGIN, MAX_IDLE_SLEEP, Waker
 from common.store.keys import Keys
 from common.transports.redis.client import connect
 from common.transports.redis.key_watch import PAUSE_AFTER_DISCONNECT, KeyWatch
+from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 from dts_tools.lab.until import until
 
 
@@ -99,7 +100,7 @@ def test_without_hints_any_time_counts_as_work(own_redis: Callable[..., Any]) ->
 
 
 def test_no_service_rests_while_redis_is_away() -> None:
-    server = FakeServer()
+    server = SharedFakeServer()
     with resting(FakeRedis(server=server)) as scan:
         server.connected = False
         with pytest.raises(Unavailable):

@@ -5,7 +5,7 @@ import threading
 from contextlib import AbstractContextManager
 from typing import Any
 
-from fakeredis import FakeRedis, FakeRedisConnection, FakeServer
+from fakeredis import FakeRedis, FakeRedisConnection
 from redis import Redis, exceptions
 from redis.backoff import NoBackoff
 from redis.retry import Retry
@@ -13,6 +13,7 @@ from redis.retry import Retry
 from common.clock import Clock
 from common.transports.redis.client import ANSWER_WITHIN, CLIENT_OPTIONS
 from dts_tools.demo.engine.in_process.clock import MovableClock, fakeredis_time
+from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 
 TIMEOUT_CHECK_INTERVAL = 0.1
 """How often a hanging command checks its time limit, in seconds, because the clock may jump."""
@@ -63,7 +64,7 @@ class FakeRedisServer(NetworkPart):
                 database.condition.notify_all()
 
 
-class _PausableServer(FakeServer):
+class _PausableServer(SharedFakeServer):
     """A server whose lock is reentrant, so that the thread that holds it can run commands."""
 
     def __setattr__(self, name: str, value: object) -> None:
