@@ -166,9 +166,9 @@ class Candidate:
     users: frozenset[str] = frozenset()
     """The users that a task may name in `user`."""
     ownership: Ownership = field(default_factory=Ownership)
-    """Internal. The projects of stage 5 that may use it."""
+    """The projects of stage 5 that may use it."""
     takes_guests: bool = False
-    """Internal. Whether it can keep the tasks of other projects apart from those of its owner."""
+    """Whether it can keep the tasks of other projects apart from those of its owner."""
 
     @property
     def room(self) -> int:

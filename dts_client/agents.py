@@ -93,13 +93,13 @@ class Agents:
 
 
 def change_owners(http: Http, verb: str, agent: str, project: str | None) -> Document:
-    """Give a machine away, or change a loan. Internal."""
+    """Give a machine away, or change a loan."""
     path = f"{item_path('/api/v1/agents', agent)}/{verb}"
     return http.ask("POST", path, condition("project", project, "the project"), again=verb != "unshare")
 
 
 def lost_agent(http: Http, agent: str, *, declare: bool, spare: str = "") -> Document | None:
-    """Like Agents.declare_agent_lost. Internal."""
+    """Like Agents.declare_agent_lost."""
     query = [("spare", spare)] if spare and declare else []
     try:
         return http.ask("POST" if declare else "GET", f"{item_path('/api/v1/agents', agent)}/lost", query=query)

@@ -1,4 +1,4 @@
-"""Finds the files for `apply`, and the source that they belong to. Internal.
+"""Finds the files for `apply`, and the source that they belong to.
 
 The default source is the git repository of the files, or else this machine. Each file is then sent with its path in
 that source, so that a part of a repository never prunes the rest.

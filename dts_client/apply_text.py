@@ -1,4 +1,4 @@
-"""What the client can tell about a YAML or JSON file without a parser. Internal."""
+"""What the client can tell about a YAML or JSON file without a parser."""
 
 import json
 import re

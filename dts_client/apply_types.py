@@ -1,4 +1,4 @@
-"""The JSON of an `apply`, with the fields that the client adds. Internal."""
+"""The JSON of an `apply`, with the fields that the client adds."""
 
 from typing import Annotated, Any, NotRequired, TypedDict
 

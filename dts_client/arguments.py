@@ -1,4 +1,4 @@
-"""Encodes the arguments of a call, and checks that they reach the function as they are. Internal."""
+"""Encodes the arguments of a call, and checks that they reach the function as they are."""
 
 import json
 from collections.abc import Collection, Mapping

@@ -19,7 +19,7 @@ Progress = Callable[[str, int, int], object]
 
 
 class FileList(TypedDict):
-    """Internal. The files of one attempt."""
+    """The files of one attempt."""
 
     taskId: str
     attempt: int
@@ -69,7 +69,7 @@ class Artifacts:
 
 
 class ArtifactApi:
-    """Internal. The requests."""
+    """The requests."""
 
     def __init__(self, http: Http) -> None:
         self._http = http
@@ -85,7 +85,7 @@ class ArtifactApi:
 def save_files(
     source: ArtifactApi, listed: FileList, directory: Path, *, overwrite: bool, progress: Progress | None = None
 ) -> list[Path]:
-    """Internal. Save the complete files of a list, and return their paths. Raises OSError, Rejected, Unavailable.
+    """Save the complete files of a list, and return their paths. Raises OSError, Rejected, Unavailable.
 
     A file that is there already with the same content is not downloaded, so a second call continues the first.
     """
@@ -100,7 +100,7 @@ def save_lists(
     overwrite: bool,
     progress: Progress | None,
 ) -> list[Path]:
-    """Internal. Like `save_files`, for several tasks. The key of each list is put before its paths, like "build/"."""
+    """Like `save_files`, for several tasks. The key of each list is put before its paths, like "build/"."""
     files = {
         _target(directory, prefix + file["path"]): file | {"taskId": listed["taskId"], "attempt": listed["attempt"]}
         for prefix, listed in lists.items()

@@ -1,4 +1,4 @@
-"""What the agent gives to an attempt with `submits`: its server, its token, and the id of its files. Internal.
+"""What the agent gives to an attempt with `submits`: its server, its token, and the id of its files.
 
 They are not in DTS_API_…, because a client would combine that token with any address that it is given.
 """

@@ -1,4 +1,4 @@
-"""Keeps recent selections of files, because an application sends the same ones with each task. Internal."""
+"""Keeps recent selections of files, because an application sends the same ones with each task."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-"""Finds the bundles of a stored definition, and compares them. Internal."""
+"""Finds the bundles of a stored definition, and compares them."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Finds the files that a definition's `files` names. Internal."""
+"""Finds the files that a definition's `files` names."""
 
 import glob
 import hashlib

@@ -1,4 +1,4 @@
-"""The format of a bundle, for client, server and agent. Internal.
+"""The format of a bundle, for client, server and agent.
 
 A bundle is one gzip stream: a line of JSON that lists the files, then their contents in that order. Its id is the
 hash of that line, so it depends only on paths, executable bits and contents. The format has no links and no owners.

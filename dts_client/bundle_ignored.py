@@ -1,4 +1,4 @@
-"""Decides which files the folders and patterns of `files` leave out. Internal."""
+"""Decides which files the folders and patterns of `files` leave out."""
 
 import os
 import shutil

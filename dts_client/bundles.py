@@ -81,7 +81,7 @@ class Bundles:
 
 
 def send_pieces(files: Selected, put_piece: _PutPiece, progress: Progress | None) -> None:
-    """Internal. Send the pieces that the server lacks. The first one is empty, to get the offset."""
+    """Send the pieces that the server lacks. The first one is empty, to get the offset."""
     packed = files.pack()
     send = partial(put_piece, files.bundle_id, hashlib.sha256(packed).hexdigest(), len(packed))
     offset, data, setbacks = 0, b"", 0

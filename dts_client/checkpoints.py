@@ -59,7 +59,7 @@ class TaskProgress:
         return left if left > 0 else None
 
     def document(self) -> dict[str, Any]:
-        """Return it as the API shows it. Internal."""
+        """Return it as the API shows it."""
         return {
             "text": self.text,
             "fraction": self.fraction,
@@ -128,11 +128,11 @@ def _file() -> str:
 
 
 class BadProgress(ValueError):
-    """A value can't be kept. The error's text is a key of FLAWS. Internal."""
+    """A value can't be kept. The error's text is a key of FLAWS."""
 
 
 def parse_value(data: bytes) -> str:
-    """Return the value in the first READ_BYTES of the file; '' if it is empty. Raises BadProgress. Internal."""
+    """Return the value in the first READ_BYTES of the file; '' if it is empty. Raises BadProgress."""
     line = data.removeprefix(b"\xef\xbb\xbf").rstrip(b"\r\n")
     if not line.strip():
         return ""
@@ -149,7 +149,7 @@ def parse_value(data: bytes) -> str:
 
 
 def fraction_of(text: str) -> float | None:
-    """See TaskProgress.fraction. Internal."""
+    """See TaskProgress.fraction."""
     if not (found := _LEADING.match(text)):
         return None
     done = float(found[1].replace(",", ""))
@@ -158,7 +158,7 @@ def fraction_of(text: str) -> float | None:
 
 
 def read_progress(document: Mapping[str, Any] | None) -> TaskProgress | None:
-    """Read the field `progress` of a task or step. Internal."""
+    """Read the field `progress` of a task or step."""
     if not document:
         return None
     return TaskProgress(document["text"], document["attempt"], document["updatedAt"], document["secondsLeft"])

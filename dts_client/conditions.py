@@ -1,4 +1,4 @@
-"""Compares a value with the `equals` or the pointer of a reference, for the server and for the test mode. Internal."""
+"""Compares a value with the `equals` or the pointer of a reference, for the server and for the test mode."""
 
 import json
 import re

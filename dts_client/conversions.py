@@ -1,4 +1,4 @@
-"""Gives plain values the types that their annotations name, like a date for a job's "2027-01-03". Internal.
+"""Gives plain values the types that their annotations name, like a date for a job's "2027-01-03".
 
 Like encoding.py, it needs only the standard library of CPython 3.9.
 """

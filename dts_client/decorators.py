@@ -1,4 +1,4 @@
-"""Finds the function that a decorator without `functools.wraps` has replaced. Internal."""
+"""Finds the function that a decorator without `functools.wraps` has replaced."""
 
 import sys
 from contextlib import suppress

@@ -49,7 +49,7 @@ def log_in(
 
 
 def is_offered(http: Http) -> bool:
-    """Internal. Return whether the server has a provider. Older servers lack the route. Raises Unavailable."""
+    """Return whether the server has a provider. Older servers lack the route. Raises Unavailable."""
     try:
         return http.ask("GET", PATH).get("offered") is True
     except (Refused, NotAllowed):
@@ -57,7 +57,7 @@ def is_offered(http: Http) -> bool:
 
 
 def device_flow(http: Http, show: Callable[[str], object]) -> Document:
-    """Internal. Do what `log_in` does, with a connection that has no token."""
+    """Do what `log_in` does, with a connection that has no token."""
     if not is_offered(http):
         raise Rejected(f"{http.urls} has no provider for logins. Log in with a token; `dts token add` creates one")
     code = http.ask("POST", PATH)

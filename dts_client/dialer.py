@@ -1,4 +1,4 @@
-"""Connects to the first of several addresses that answers, for clients and joined agents. Internal."""
+"""Connects to the first of several addresses that answers, for clients and joined agents."""
 
 import socket
 import threading

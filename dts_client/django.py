@@ -127,7 +127,7 @@ class Backend(BaseTaskBackend):
 
 
 def run(about: Mapping[str, Any], /, *args: Any, **kwargs: Any) -> Any:
-    """Set up Django on an agent, and call the task that `about` describes. Internal."""
+    """Set up Django on an agent, and call the task that `about` describes."""
     task = _set_up(about)
     workers = _workers(os.environ.get("DTS_AGENT", ""), int(os.environ["TASK_ATTEMPT"]))
     result = _result(task, os.environ["TASK_ID"], args, kwargs, Status.RUNNING)

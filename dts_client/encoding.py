@@ -1,4 +1,4 @@
-"""Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`. Internal.
+"""Carries values like UUIDs and dataclasses in JSON, as marks: `{"$dts": KIND, "value": JSON}`.
 
 A mark never names a class: enums and objects are rebuilt by an annotation (objects.py). The process of a call loads
 this file as it loads outcomes.py, so it needs only the standard library of CPython 3.9.

@@ -24,7 +24,7 @@ class DtsError(Exception):
     api_code = ""
     """The `code` of the API's answer, like FORBIDDEN; empty if the error has another source."""
     advised = False
-    """Internal. Whether the API has marked the text as one that says what to do."""
+    """Whether the API has marked the text as one that says what to do."""
 
     def __reduce__(self) -> tuple[object, ...]:
         # `copy` and `pickle` would call the class with the text, but some subclasses take other arguments.
@@ -94,7 +94,7 @@ class Unavailable(DtsError):
     """A server can't be reached. The request had no effect; try again later."""
 
     of_read = False
-    """Whether the request is known to have been a read, which is safe to repeat. Internal."""
+    """Whether the request is known to have been a read, which is safe to repeat."""
 
 
 class NotConnected(Unavailable):

@@ -1,4 +1,4 @@
-"""Finds the field that an unknown name may mean, and the value that means the same there. Internal.
+"""Finds the field that an unknown name may mean, and the value that means the same there.
 
 The names are those of Celery, Airflow, Dagu, Kubernetes, GitHub Actions, XXL-JOB, Temporal, Rundeck and others.
 """

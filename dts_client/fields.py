@@ -1,4 +1,4 @@
-"""Converts the Python values of tasks, workflows, schedules and jobs to the documents of the API. Internal.
+"""Converts the Python values of tasks, workflows, schedules and jobs to the documents of the API.
 
 Both clients use this. Fields may have their names in Python (`retry_delay`) or in JSON (`retryDelay`). The API checks
 the values; these functions raise InvalidTask only for those that the conversion would have to guess or change.

@@ -154,7 +154,7 @@ class FunctionTask(Task, Generic[R_co]):
 
 
 def function_task(task: object, client: Client, returns: Hint | None = None) -> FunctionTask[Any]:
-    """Return a task with `get`. The tasks of common.client keep their own class. Internal."""
+    """Return a task with `get`. The tasks of common.client keep their own class."""
     if isinstance(task, Task):
         task = FunctionTask(**_fields_of(task))
         vars(task).update(_client=client, _returns=returns or Hint.of(Any), _test_mode=hooks.answer)
@@ -163,7 +163,7 @@ def function_task(task: object, client: Client, returns: Hint | None = None) -> 
 
 @cache
 def default_client() -> Client:
-    """Return the client for functions that have none of their own. Internal."""
+    """Return the client for functions that have none of their own."""
     return Client()
 
 

@@ -1,4 +1,4 @@
-"""Reads the rules of .gitignore files where git can't be asked. Internal."""
+"""Reads the rules of .gitignore files where git can't be asked."""
 
 import os
 import re

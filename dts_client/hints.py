@@ -1,4 +1,4 @@
-"""Finds the classes that annotations name. Internal.
+"""Finds the classes that annotations name.
 
 Like encoding.py, it needs only the standard library of CPython 3.9. An annotation is read only where a value needs it,
 so names under TYPE_CHECKING in other places do no harm, and most calls import neither `inspect` nor `typing`.

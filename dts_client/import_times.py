@@ -1,4 +1,4 @@
-"""Records when this process imports its modules, to compare that with the times of their files. Internal."""
+"""Records when this process imports its modules, to compare that with the times of their files."""
 
 import sys
 import time

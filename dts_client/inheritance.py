@@ -1,4 +1,4 @@
-"""What a task passes on to the tasks that it submits. The server and the test mode share these rules. Internal.
+"""What a task passes on to the tasks that it submits. The server and the test mode share these rules.
 
 Everything here is JSON with the names of the REST API. `parent` has the fields of the submitting task, with its
 `taskId` and `project`. If it has no `notify` of its own, it has that of its workflow.

@@ -1,4 +1,4 @@
-"""The hooks by which tests see the requests of all clients in this process, also of older ones. Internal."""
+"""The hooks by which tests see the requests of all clients in this process, also of older ones."""
 
 from collections.abc import Callable, Mapping
 from typing import Any

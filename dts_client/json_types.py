@@ -1,4 +1,4 @@
-"""Types for JSON objects. Internal."""
+"""Types for JSON objects."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Parameters like `sizes.0` and `sizes.1`, which a function gets as one list `sizes`. Internal.
+"""Parameters like `sizes.0` and `sizes.1`, which a function gets as one list `sizes`.
 
 Each element is an ordinary entry of `params`, so all rules for references apply to it. Older servers refuse such names.
 """

@@ -1,4 +1,4 @@
-"""Records which version of each source file this process has imported. Internal."""
+"""Records which version of each source file this process has imported."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""Reads the marks that encoding.py puts into JSON, without rebuilding their values. Internal.
+"""Reads the marks that encoding.py puts into JSON, without rebuilding their values.
 
 Like outcomes.py, which imports it, it needs only the standard library of CPython 3.9.
 """

@@ -1,4 +1,4 @@
-"""Warns of likely mistakes, once for each place in the application's code. Internal."""
+"""Warns of likely mistakes, once for each place in the application's code."""
 
 import sys
 import warnings

@@ -14,7 +14,7 @@ _AT_THE_TOP = "define it at the top level of a module that they have, too"
 
 
 class Wrapper:
-    """The base of `Function`: calling it is the same as calling the function inside. Internal."""
+    """The base of `Function`: calling it is the same as calling the function inside."""
 
     __wrapped__: Callable[..., Any]
     _fields: Mapping[str, Any]
@@ -23,7 +23,7 @@ class Wrapper:
 def call_of(
     function: str | Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
 ) -> tuple[str, list[Any], dict[str, Any]]:
-    """Return the name of a function and all its arguments, with those of a `partial`. Raises InvalidTask. Internal."""
+    """Return the name of a function and all its arguments, with those of a `partial`. Raises InvalidTask."""
     if not isinstance(args, list | tuple) or not isinstance(kwargs, Mapping):
         raise InvalidTask("args must be a list, and kwargs a dict")
     inner = unwrapped(function)
@@ -33,7 +33,7 @@ def call_of(
 
 
 def called_function(function: Any) -> Any:
-    """Return the function that gets the arguments of `call_of`. Internal."""
+    """Return the function that gets the arguments of `call_of`."""
     inner = unwrapped(function)
     return called_function(inner.func) if type(inner) is partial else inner
 
@@ -78,7 +78,7 @@ def _importable_name(function: Callable[..., Any]) -> str:
 
 
 def exception_names(task: Mapping[str, Any], where: str) -> list[str]:
-    """Return the `retryOn` of a task's document, with names instead of classes. Raises InvalidTask. Internal."""
+    """Return the `retryOn` of a task's document, with names instead of classes. Raises InvalidTask."""
     listed, where = task["retryOn"], f"{task.get('content')!s:.200}: {where}retry_on"
     if not isinstance(listed, list | tuple):
         raise InvalidTask(f"{where}: must be a list, like [OSError]")
@@ -95,7 +95,7 @@ def exception_names(task: Mapping[str, Any], where: str) -> list[str]:
 
 
 def options_of(function: object) -> Mapping[str, Any]:
-    """Return the options that `submittable` gave a function, also through a `partial` or a decorator. Internal."""
+    """Return the options that `submittable` gave a function, also through a `partial` or a decorator."""
     if isinstance(function, Wrapper):
         return function._fields
     inner = function.func if type(function) is partial else getattr(function, "__wrapped__", None)
@@ -103,7 +103,7 @@ def options_of(function: object) -> Mapping[str, Any]:
 
 
 def unwrapped(function: Any) -> Any:
-    """Return the function inside a `Function`. Internal."""
+    """Return the function inside a `Function`."""
     while isinstance(function, Wrapper):
         function = function.__wrapped__
     return function

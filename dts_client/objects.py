@@ -1,4 +1,4 @@
-"""Takes enums, dataclasses and pydantic models apart, and rebuilds them as the class that a Hint names. Internal.
+"""Takes enums, dataclasses and pydantic models apart, and rebuilds them as the class that a Hint names.
 
 Like encoding.py, it needs only the standard library of CPython 3.9.
 """

@@ -1,4 +1,4 @@
-"""Insists on work that a job with `once` refuses to do again. Internal."""
+"""Insists on work that a job with `once` refuses to do again."""
 
 from collections.abc import Callable
 from typing import TypeVar

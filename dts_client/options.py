@@ -90,20 +90,20 @@ class StepOptions(_SharedOptions, total=False):
 
 
 COUNTERPARTS = {"startAt": "delay", "delay": "start_at", "startBy": "start_within", "startWithin": "start_by"}
-"""The fields that set the same thing, as a time or as a duration. Internal."""
+"""The fields that set the same thing, as a time or as a duration."""
 _UNLISTED = ("type", "scriptEncoding")
 """Fields of a task that are of no use as options, but were always accepted."""
 _MAPPINGS = ("env", "secrets", "secret_files", "labels", "limits", "rates", "tags")
 
 
 def json_name(name: str) -> str:
-    """Return the name of a field in JSON: retryDelay for retry_delay. Internal."""
+    """Return the name of a field in JSON: retryDelay for retry_delay."""
     first, *others = str(name).split("_")
     return first + "".join(map(str.capitalize, others))
 
 
 def check_options(options: Mapping[str, object], known: frozenset[str], function: str) -> None:
-    """Raise InvalidTask if an option has none of the `known` names. The API checks the values. Internal."""
+    """Raise InvalidTask if an option has none of the `known` names. The API checks the values."""
     if str(options.get("type") or "CALL").upper() != "CALL":
         warn(f"{function}: type: a function runs as a CALL task; leave the type out")
     for name in options:
@@ -140,7 +140,7 @@ def _advice(name: str, value: object, known: frozenset[str]) -> str:
 
 
 def merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return all fields. A given one replaces its default in either spelling, and its counterpart. Internal."""
+    """Return all fields. A given one replaces its default in either spelling, and its counterpart."""
     _warn_of_dropped_entries(defaults, given)
     replaced = set(map(json_name, given))
     replaced |= {json_name(COUNTERPARTS.get(json_name(name), name)) for name in given if given[name] is not None}
@@ -156,14 +156,14 @@ def _warn_of_dropped_entries(defaults: Mapping[str, Any], given: Mapping[str, An
 
 
 def check_shared(options: Mapping[str, object], where: str) -> None:
-    """Warn of options that can't be the same for all calls of a function. Internal."""
+    """Warn of options that can't be the same for all calls of a function."""
     for name in filter(options.get, ("task_id", "request_id")):
         advice = f"Remove it, and give each call its own id: .options({name}=...).submit(...)"
         warn(f"all calls share this {name}, so only the first one runs. {advice}", prefix=f"{where}: ")
 
 
 def keep_running_code(options: Mapping[str, Any]) -> None:
-    """Keep a copy of the `files` in a function's options, before a deployment can replace them. Internal."""
+    """Keep a copy of the `files` in a function's options, before a deployment can replace them."""
     # The files of a task never change. Agents set the attribute, because modules that they preload must not read the
     # variable.
     if options.get("files") and not hasattr(sys, "_dts_agent") and "TASK_ATTEMPT" not in os.environ:

@@ -1,4 +1,4 @@
-"""Describes what a function returned or raised, for agents and for the test mode. Internal.
+"""Describes what a function returned or raised, for agents and for the test mode.
 
 The process of a call may have no dts, and loads this file by itself (common/executors/warm/start.py). So it
 needs only the standard library of CPython 3.9.

@@ -1,4 +1,4 @@
-"""The connections to one API, direct or through the proxy in HTTPS_PROXY. Internal.
+"""The connections to one API, direct or through the proxy in HTTPS_PROXY.
 
 They use http.client, because loading urllib3 would add a quarter to the time of a command.
 """

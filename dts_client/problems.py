@@ -42,12 +42,12 @@ class Problems:
 
 
 def request_silence(http: Http, problem_id: str, length: float) -> bool:
-    """Silence a problem for so many seconds, and return whether its id is known. Internal."""
+    """Silence a problem for so many seconds, and return whether its id is known."""
     body = {"problemId": problem_id, "seconds": ceil(length) if length >= 0 else length}
     return if_found(lambda: http.ask("POST", f"{PATH}:silence", body), lambda: http.ask("GET", PATH)) is not None
 
 
 def why_stuck(problems: Iterable[Mapping[str, Any]], what: Literal["jobs", "schedules"]) -> dict[str, str]:
-    """Return the ids of the jobs or schedules whose runs can't go on, each with the summary of its cause. Internal."""
+    """Return the ids of the jobs or schedules whose runs can't go on, each with the summary of its cause."""
     causes = [problem for problem in problems if problem["kind"] in _HOLDING_UP]
     return {name: problem["summary"] for problem in reversed(causes) for name in problem[what]}

@@ -1,4 +1,4 @@
-"""Finds the reasons why a project's tasks would get other packages than its developers have. Internal."""
+"""Finds the reasons why a project's tasks would get other packages than its developers have."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Compares a requirements.txt or pylock.toml with the locks, bounds and sources of its project. Internal."""
+"""Compares a requirements.txt or pylock.toml with the locks, bounds and sources of its project."""
 
 import json
 import re

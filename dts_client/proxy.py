@@ -1,4 +1,4 @@
-"""Reads HTTPS_PROXY and NO_PROXY, for clients, joined agents and notifications. Internal."""
+"""Reads HTTPS_PROXY and NO_PROXY, for clients, joined agents and notifications."""
 
 import ssl
 import unicodedata

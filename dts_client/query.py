@@ -84,7 +84,7 @@ class AuditQuery:
 
 
 def given_fields(query: Query | AuditQuery) -> dict[str, Any]:
-    """Return the fields that are not empty, by name. Where the default is None, 0 is not empty. Internal."""
+    """Return the fields that are not empty, by name. Where the default is None, 0 is not empty."""
     given = {}
     # Fields that a subclass adds are not filters.
     for declared in fields(Query if isinstance(query, Query) else AuditQuery):

@@ -1,4 +1,4 @@
-"""The requests that are the same for all resources, like schedules and workflows. Internal."""
+"""The requests that are the same for all resources, like schedules and workflows."""
 
 from collections.abc import Callable, Iterator, Sequence
 from urllib.parse import quote

@@ -1,4 +1,4 @@
-"""Names like `release#42`: a job and the number of its run. `release#42.build` is a step of that run. Internal."""
+"""Names like `release#42`: a job and the number of its run. `release#42.build` is a step of that run."""
 
 import re
 from typing import NamedTuple, TypedDict

@@ -1,4 +1,4 @@
-"""Makes a process send the code that it runs, also after a deployment has replaced its files. Internal.
+"""Makes a process send the code that it runs, also after a deployment has replaced its files.
 
 It keeps a copy of `files` from the import of its functions. While no imported module has changed, it sends the files on
 disk, including modules that only the task imports. Otherwise it sends the copy, with a warning. Data files are then

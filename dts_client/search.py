@@ -20,7 +20,7 @@ class Match(Generic[T]):
 
 
 def unreadable_message(task_ids: Sequence[str]) -> str:
-    """Return the message for a search that could not read the logs of these tasks. Internal."""
+    """Return the message for a search that could not read the logs of these tasks."""
     more = f" and {len(task_ids) - 5} more" if task_ids[5:] else ""
     return (
         f"The search is incomplete. These tasks have a missing or damaged log: {', '.join(task_ids[:5])}{more}. "

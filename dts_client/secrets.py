@@ -76,7 +76,7 @@ class Secrets:
 
 
 def check_confidential(http: Http) -> None:
-    """Raise BadSetting unless all addresses of the API use TLS or loopback. Internal."""
+    """Raise BadSetting unless all addresses of the API use TLS or loopback."""
     for url in (urlsplit(one.strip()) for one in http.urls.split(",") if one.strip()):
         if url.scheme != "https" and not is_loopback(url.hostname or ""):
             raise BadSetting(

@@ -1,4 +1,4 @@
-"""Replaces the paths in the `files` of a definition by bundle ids. Internal."""
+"""Replaces the paths in the `files` of a definition by bundle ids."""
 
 import os
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""Matches the arguments of a call with the parameters of its function. Internal."""
+"""Matches the arguments of a call with the parameters of its function."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

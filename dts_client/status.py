@@ -76,13 +76,13 @@ class RunWarning:
 
 
 def warnings_of(document: Mapping[str, Any]) -> tuple[RunWarning, ...]:
-    """Read the `warnings` of a JSON object. Internal."""
+    """Read the `warnings` of a JSON object."""
     found = document.get("warnings")
     return tuple(RunWarning(one["kind"], one["message"]) for one in found) if found else ()
 
 
 def warning_documents(warnings: Iterable[RunWarning]) -> list[dict[str, str]]:
-    """Return warnings as JSON objects. Internal."""
+    """Return warnings as JSON objects."""
     return [{"kind": warning.kind, "message": warning.message} for warning in warnings]
 
 
@@ -97,7 +97,7 @@ class Raised:
 
 
 def exception_of(document: Any) -> Raised | None:
-    """Read the `exception` of a result, which a task's own process may have written. Internal."""
+    """Read the `exception` of a result, which a task's own process may have written."""
     if not isinstance(document, dict):
         return None
     return Raised(*(str(document.get(name, ""))[:8192] for name in ("type", "message", "traceback")))

@@ -1,4 +1,4 @@
-"""Warns if a program expects `Step.after` or `Step.options` to change the step. They return copies. Internal."""
+"""Warns if a program expects `Step.after` or `Step.options` to change the step. They return copies."""
 
 from __future__ import annotations
 

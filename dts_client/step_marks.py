@@ -1,4 +1,4 @@
-"""The marks of encoding.py between steps, for the server and the test mode. Internal.
+"""The marks of encoding.py between steps, for the server and the test mode.
 
 Only the results of functions, and the constants that a step lists in `encoded`, have marks. Any other value is escaped
 on its way to a function, so that the output of a command is never decoded.

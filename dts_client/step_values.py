@@ -1,4 +1,4 @@
-"""Checks and encodes the values that a step gets. Internal."""
+"""Checks and encodes the values that a step gets."""
 
 from enum import Enum
 

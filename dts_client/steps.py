@@ -326,7 +326,7 @@ def _steps_in(value: object) -> list[Step[object]]:
 def map_step(
     function: Callable[..., Any], items: object, args: Sequence[Any], kwargs: Mapping[str, Any], client: Client | None
 ) -> Step[Any]:
-    """Return the step that calls a function for each item. Internal."""
+    """Return the step that calls a function for each item."""
     step: Step[Any] = Step(function, (_ITEM, *args), kwargs, client)
     if not isinstance(items, Placeholder):
         if isinstance(items, str | bytes | Mapping | set | frozenset) or not isinstance(items, Iterable):

@@ -1,4 +1,4 @@
-"""StrictResponse: an HTTP answer that is final, and whose cuts are noticed. Internal."""
+"""StrictResponse: an HTTP answer that is final, and whose cuts are noticed."""
 
 from email.errors import MissingHeaderBodySeparatorDefect
 from http.client import HTTPResponse, RemoteDisconnected, parse_headers

@@ -1,4 +1,4 @@
-"""Limits and rules of tasks that servers, agents and the client share. Internal.
+"""Limits and rules of tasks that servers, agents and the client share.
 
 Like outcomes.py, which imports it, it needs only the standard library of CPython 3.9.
 """

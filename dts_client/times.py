@@ -1,4 +1,4 @@
-"""Converts `datetime` and `timedelta` to the text and the seconds that the API takes. Internal."""
+"""Converts `datetime` and `timedelta` to the text and the seconds that the API takes."""
 
 from datetime import UTC, date, datetime, timedelta, tzinfo
 

@@ -1,4 +1,4 @@
-"""Builds the TLS contexts of all clients, checks their CA files, and explains refusals. Internal."""
+"""Builds the TLS contexts of all clients, checks their CA files, and explains refusals."""
 
 import codecs
 import os

@@ -15,7 +15,7 @@ PATH = "/api/v1/hooks"
 GITHUB, GITLAB, STANDARD = "github", "gitlab", "standard"
 BITBUCKET, GITEE, TOKEN = "bitbucket", "gitee", "token"
 STRICT = "handling=strict"
-"""With this in the header Prefer, an invalid value is an error also for GitLab's token. Internal."""
+"""With this in the header Prefer, an invalid value is an error also for GitLab's token."""
 SHORTEST_KEY = 16
 """Bytes of a secret of Standard Webhooks."""
 
@@ -71,12 +71,12 @@ class Webhooks:
 
 
 def github_signature(secret: str, body: bytes) -> str:
-    """Return the header X-Hub-Signature-256. Internal."""
+    """Return the header X-Hub-Signature-256."""
     return f"sha256={hmac.digest(secret.encode(), body, 'sha256').hex()}"
 
 
 def standard_signature(secret: str, delivery_id: str, timestamp: str, body: bytes) -> str:
-    """Return the header webhook-signature. Raises Rejected unless the secret is whsec_ and Base64. Internal."""
+    """Return the header webhook-signature. Raises Rejected unless the secret is whsec_ and Base64."""
     text = secret.removeprefix("whsec_")
     try:
         key = b64decode(text + "=" * (-len(text) % 4), validate=True)

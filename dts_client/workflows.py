@@ -19,7 +19,7 @@ from dts_client.times import Duration, seconds
 PATH = "/api/v1/workflows"
 PAGE = 100
 LARGE = 1000
-"""A workflow with more tasks takes seconds to read completely. Internal."""
+"""A workflow with more tasks takes seconds to read completely."""
 LOOK_EVERY = 0.5
 """The fewest seconds between two requests that wait. An API that is old or busy answers them at once."""
 LONGEST_WAIT = 30
@@ -121,7 +121,7 @@ class Workflows:
 
 
 def last_to_end(steps: Sequence[Mapping[str, Any]]) -> str:
-    """Return the id of a task that has not ended, and that no other such task needs; '' if all have ended. Internal.
+    """Return the id of a task that has not ended, and that no other such task needs; '' if all have ended.
 
     The workflow can't end before this task, so it is enough to wait for it and then look again.
     """
@@ -131,7 +131,7 @@ def last_to_end(steps: Sequence[Mapping[str, Any]]) -> str:
 
 
 def awaited_task(steps: Sequence[Document], task_id: str) -> str:
-    """Return the id of an unfinished step or item at the start of a step's needs, or else `task_id`. Internal."""
+    """Return the id of an unfinished step or item at the start of a step's needs, or else `task_id`."""
     left = {step["name"]: step for step in steps if not Status(step["status"]).final}
     step = next((step for name, step in left.items() if task_id.endswith(f".{name}")), None)
     if step is None:
@@ -143,7 +143,7 @@ def awaited_task(steps: Sequence[Document], task_id: str) -> str:
 
 
 def prefer_wait(left: float, *, minimal: bool = False) -> dict[str, str]:
-    """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones. Internal.
+    """Return the headers that let a request wait for up to `left` seconds. The API takes whole ones.
 
     With `minimal`, a workflow that is large or has not ended comes without its tasks.
     """
@@ -154,16 +154,16 @@ def prefer_wait(left: float, *, minimal: bool = False) -> dict[str, str]:
 
 
 def rest_until(clock: Clock, moment: float) -> None:
-    """Block until this monotonic time, unless it has passed. Internal."""
+    """Block until this monotonic time, unless it has passed."""
     if (left := moment - clock.monotonic()) > 0:
         clock.wait(threading.Event(), left)
 
 
 def read_steps(http: Http, workflow_id: str) -> list[Document]:
-    """Return the steps of a workflow. Internal."""
+    """Return the steps of a workflow."""
     return list(http.ask("GET", f"{item_path(PATH, workflow_id)}/steps")["steps"])
 
 
 def went_well(step: Document) -> bool:
-    """Return whether a step has ended, and leaves no failure to handle. Internal."""
+    """Return whether a step has ended, and leaves no failure to handle."""
     return bool(step["status"] == Status.SUCCESS or step.get("skipped") or step.get("failureAllowed"))

@@ -28,7 +28,7 @@ def loading() -> Iterator[None]:
 
 
 def load_redis_without_metrics() -> None:
-    """Import redis-py without OpenTelemetry, unless that is set up. Other modules can still import it. Internal.
+    """Import redis-py without OpenTelemetry, unless that is set up. Other modules can still import it.
 
     redis-py loads it wherever it is installed, for metrics that dts does not use. That takes a tenth of a start and
     3 MiB, which puts an agent above the 50 MiB that tests/stage1/test_fence.py allows.

@@ -45,16 +45,16 @@ class ApiClient:
         return found
 
     def release(self, job_id: str, job: Job, request_id: str) -> str:
-        """Store a job with a workflow, start it, and return the id of the run. It can be repeated. Internal."""
+        """Store a job with a workflow, start it, and return the id of the run. It can be repeated."""
         self.put_job(job_id, job)
         return str(self._request("run_job", (job_id, {}, "client/ann", request_id))["workflowId"])
 
     def put_job(self, job_id: str, job: Job) -> None:
-        """Store a job as an admin. Internal."""
+        """Store a job as an admin."""
         self._request("put_job", (job_id, job, "client/ann", "", None, True))
 
     def approve_all(self) -> None:
-        """Approve the open requests as a second person. Internal."""
+        """Approve the open requests as a second person."""
         for request in self._request("approvals", (100,))["approvals"]:
             self._request("approve_task", (request["taskId"], "client/bob", "", request["askedAt"]))
 

@@ -1,4 +1,4 @@
-"""Workflows with `forEach`, and the values that their simulated commands return. Internal."""
+"""Workflows with `forEach`, and the values that their simulated commands return."""
 
 import json
 from random import Random

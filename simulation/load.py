@@ -106,7 +106,7 @@ class Load:
         self.busy -= 1
 
     def run_list(self, workflow_id: str) -> None:
-        """Run a client that submits a workflow with `forEach`, and retries or cancels some of its tasks. Internal."""
+        """Run a client that submits a workflow with `forEach`, and retries or cancels some of its tasks."""
         self.busy += 1
         random, workflow = self._random, list_workflow(self._random)
         names = [f"{workflow_id}.{name}" for name in workflow.tasks]
@@ -121,7 +121,7 @@ class Load:
         self.busy -= 1
 
     def run_releases(self, client: ApiClient, job_id: str) -> None:
-        """Run a client that starts two runs of a rollout, and approves, retries or cancels their tasks. Internal."""
+        """Run a client that starts two runs of a rollout, and approves, retries or cancels their tasks."""
         self.busy += 1
         random, job, runs = self._random, rollout_job(self._random), list[str]()
         while len(runs) < 2:

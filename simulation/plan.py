@@ -86,7 +86,7 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class TaskKind:
-    """A task whose attempts run for so many seconds. Internal."""
+    """A task whose attempts run for so many seconds."""
 
     seconds: float
     failures: int = 0

@@ -1,4 +1,4 @@
-"""Jobs with waves and a rollback. Internal."""
+"""Jobs with waves and a rollback."""
 
 from random import Random
 from typing import Any

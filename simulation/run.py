@@ -71,7 +71,7 @@ def simulation() -> Iterator[None]:
 
 
 def free_memory() -> None:
-    """Free what remains of earlier runs. Internal."""
+    """Free what remains of earlier runs."""
     # Each role that starts freezes all objects, also those of earlier runs.
     gc.unfreeze()
     gc.collect()
@@ -84,7 +84,7 @@ def run_plan(plan: Plan, on_event: OnEvent | None = None) -> SimulationResult:
 
 
 def run_cluster(cluster: Cluster) -> SimulationResult:
-    """Like `run_plan`, for a caller that looks into the new cluster. Internal."""
+    """Like `run_plan`, for a caller that looks into the new cluster."""
     plan = cluster.plan
     now.exchange, now.reach = cluster.exchange, cluster.reach
     loop = cluster.loop

@@ -55,5 +55,5 @@ class SequenceDiagram:
         self._draw(f"{self.row(at, source, target, fate)}  {what}{f' ({fate})' if fate else ''}".rstrip())
 
     def row(self, at: float, source: str, target: str, fate: str, busy: Collection[str] = ()) -> str:
-        """Return the time and the arrow of an event. The columns in `busy` get a thick line. Internal."""
+        """Return the time and the arrow of an event. The columns in `busy` get a thick line."""
         return f"{at:8.3f} " + self._lanes.row(source, target, dashed=bool(fate), arrives=fate in ARRIVED, busy=busy)

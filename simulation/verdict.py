@@ -46,7 +46,7 @@ class SimulationResult:
 
 
 def kind_of(violation: str) -> str:
-    """Return the name of the invariant that a violation breaks. Internal."""
+    """Return the name of the invariant that a violation breaks."""
     return violation.partition(" ")[0].rstrip(":")
 
 

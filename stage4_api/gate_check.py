@@ -1,4 +1,4 @@
-"""GateCheck: finds out whether an agent can ask a task-manager for permission to start tasks. Internal."""
+"""GateCheck: finds out whether an agent can ask a task-manager for permission to start tasks."""
 
 from collections.abc import Collection
 

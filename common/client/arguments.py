@@ -1,4 +1,4 @@
-"""Checks the arguments whose position has one meaning in dts_client, and another in the service. Internal."""
+"""Checks the arguments whose position has one meaning in dts_client, and another in the service."""
 
 import logging
 import re

@@ -1,4 +1,4 @@
-"""Splits many items into batches. Internal."""
+"""Splits many items into batches."""
 
 from collections.abc import Iterable, Iterator
 from itertools import islice

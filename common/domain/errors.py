@@ -72,7 +72,7 @@ __all__ = [
 ]
 
 STORE_ERROR = "store-error"
-"""Internal. The id of a message that says why Redis has failed (common.text.phrases). RPC passes it on."""
+"""The id of a message that says why Redis has failed (common.text.phrases). RPC passes it on."""
 
 
 class InvalidSchedule(Rejected):

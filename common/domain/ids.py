@@ -62,7 +62,7 @@ class IdGenerator:
 
 
 def first_id_at(seconds: float) -> str:
-    """Return the smallest id that can be generated at this time. Internal."""
+    """Return the smallest id that can be generated at this time."""
     return _to_base32(int(seconds * 1000) << _RANDOM_BITS)
 
 

@@ -1,4 +1,4 @@
-"""The whole result of a needed task, as an agent writes it to $TASK_NEEDS. Internal."""
+"""The whole result of a needed task, as an agent writes it to $TASK_NEEDS."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""ProgressUpdate: what an agent reports about the file $TASK_PROGRESS, with output and with results. Internal."""
+"""ProgressUpdate: what an agent reports about the file $TASK_PROGRESS, with output and with results."""
 
 from dataclasses import asdict, dataclass
 from typing import Any

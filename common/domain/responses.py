@@ -99,11 +99,11 @@ class ChangeResult:
     created: bool = False
     """Whether the schedule is new."""
     effective: "Effective | None" = field(default=None, kw_only=True, compare=False)
-    """For a job or schedule that was stored. It is not in `document`, which equals what a read returns. Internal."""
+    """For a job or schedule that was stored. It is not in `document`, which equals what a read returns."""
 
     @classmethod
     def received(cls, answer: Answer, document: dict[str, Any] | None = None, created: bool = False) -> "ChangeResult":
-        """Return the result for a document from `sent_document`, whose `effective` is taken out again. Internal."""
+        """Return the result for a document from `sent_document`, whose `effective` is taken out again."""
         if document is None:
             return cls(answer, None, created)
         fields = dict(document)
@@ -111,7 +111,7 @@ class ChangeResult:
         return cls(answer, fields, created, effective=effective)
 
     def sent_document(self) -> dict[str, Any] | None:
-        """Return the document with `effective` in it, where older processes tolerate that field. Internal."""
+        """Return the document with `effective` in it, where older processes tolerate that field."""
         if self.document and self.effective:
             return self.document | {"effective": self.effective}
         return self.document

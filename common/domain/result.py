@@ -111,19 +111,19 @@ class Result:
     retryable: bool = True
     """False for a failure after the work was done, or one that `retry_on` excludes. It is final despite `retries`."""
     has_artifacts: bool = False
-    """Internal. Whether an agent of stage 5 will upload files of this attempt."""
+    """Whether an agent of stage 5 will upload files of this attempt."""
     warnings: tuple[RunWarning, ...] = ()
-    """Internal. What an agent reports with `warn`. Readers find it in `Task.warnings`."""
+    """What an agent reports with `warn`. Readers find it in `Task.warnings`."""
     exception: Raised | None = None
     """What a function raised."""
     decorator_options: tuple[tuple[str, str], ...] = ()
-    """Internal. The options of a function's `submittable`. They don't leave the agent."""
+    """The options of a function's `submittable`. They don't leave the agent."""
     gaps_json: str = ""
-    """Internal. Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
+    """Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
     killed_programs: tuple[str, ...] = field(default=(), kw_only=True)
-    """Internal. The names of the background processes that had not finished. Only a warning leaves the agent."""
+    """The names of the background processes that had not finished. Only a warning leaves the agent."""
     retry_after: RetryTime | None = field(default=None, kw_only=True)
-    """Internal. The time of the next attempt, if a function has raised RetryAfter."""
+    """The time of the next attempt, if a function has raised RetryAfter."""
 
     @property
     def returned(self) -> Any:
@@ -143,7 +143,7 @@ class Result:
         return self.reason in HANDED_BACK
 
     def warn(self, kind: str, message: str) -> "Result":
-        """Internal. Return a copy with one more warning, which the run keeps if this is a success."""
+        """Return a copy with one more warning, which the run keeps if this is a success."""
         # Encoding and decoding replaces lone surrogates, which can't be stored as UTF-8.
         storable_message = message[:LONGEST_WARNING].encode(errors="replace").decode()
         warnings = (*self.warnings, RunWarning(kind, storable_message))
@@ -176,7 +176,7 @@ def _rounded(seconds: float | None) -> float | None:
 
 
 PERHAPS_MEMORY = "; if nobody sent it, the machine was out of memory"
-"""Internal. It follows "ended by SIGKILL" if the cause is unknown."""
+"""It follows "ended by SIGKILL" if the cause is unknown."""
 _STOP_MESSAGES = {
     Reason.CANCELLED: "cancelled while it ran",
     Reason.AGENT_STOPPED: "the agent was stopped while it ran",

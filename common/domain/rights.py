@@ -29,7 +29,7 @@ class Role(StrEnum):
 
 
 class Grant(NamedTuple):
-    """A role in one project, or everywhere. Internal."""
+    """A role in one project, or everywhere."""
 
     role: Role
     project: str = EVERYWHERE
@@ -39,7 +39,7 @@ class Grant(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """All grants of a token or a person. They add up. Internal."""
+    """All grants of a token or a person. They add up."""
 
     grants: tuple[Grant, ...]
 

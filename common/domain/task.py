@@ -47,13 +47,13 @@ S = TypeVar("S")
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
-"""Internal. Don't change its lists and dicts."""
+"""Don't change its lists and dicts."""
 _NEWER_FIELDS = {name for name, since in DECLARED.items() if since.version != FIRST.version}
 """The fields that were added after the first release."""
 _values_of_newer_fields = itemgetter(*_NEWER_FIELDS)
 _NEWER_DEFAULTS = _values_of_newer_fields(DEFAULTS)
 CONTENT_OR_HTTP: dict[str, Any] = {"if": {"required": ["http"]}, "else": {"required": ["content"]}}
-"""A part of the JSON schema of tasks. Internal."""
+"""A part of the JSON schema of tasks."""
 _REQUEST_FIELDS = {"task_id", "request_id", "project"}
 
 
@@ -105,7 +105,7 @@ class Submission(RequestFields, TaskSpec):
         return needs
 
     def as_request(self) -> dict[str, Any]:
-        """Return the submission as a JSON object, without defaults, except a priority that was set. Internal."""
+        """Return the submission as a JSON object, without defaults, except a priority that was set."""
         return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
 
     def digest(self) -> str:
@@ -205,7 +205,7 @@ class Task(Stage5State):
     """The last value that an attempt has written to $TASK_PROGRESS."""
 
     def as_submission(self) -> Submission:
-        """Return the request for this task, with its id, project and job. Internal."""
+        """Return the request for this task, with its id, project and job."""
         request_fields = {"task_id": self.task_id, "request_id": None, "project": self.project}
         # The spec was validated when it was submitted, so its fields (`vars`) are taken without another check.
         submission = Submission.trusted(vars(self.spec) | request_fields)

@@ -193,7 +193,7 @@ class BaseFields(BaseModel):
 
 
 def declarations(model: type[BaseFields]) -> dict[str, Since]:
-    """Return the declaration of each field, by its name in Python. Internal."""
+    """Return the declaration of each field, by its name in Python."""
     fields = model.model_fields
     declared = dict(_FIRST_FIELDS)
     for name, info in fields.items():
@@ -206,7 +206,7 @@ def declarations(model: type[BaseFields]) -> dict[str, Since]:
 
 
 def sorted_by_key(values: dict[str, Any]) -> dict[str, Any]:
-    """Sort the value of a field, so that equal requests have equal digests. Internal."""
+    """Sort the value of a field, so that equal requests have equal digests."""
     return dict(sorted(values.items()))
 
 

@@ -1,4 +1,4 @@
-"""Limits and fixed words of tasks, for code that does not load their models. Internal.
+"""Limits and fixed words of tasks, for code that does not load their models.
 
 common.domain.task offers them, too.
 """

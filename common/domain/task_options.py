@@ -1,4 +1,4 @@
-"""The further fields of a task that every stage has, by subject. Internal: TaskSpec has them all."""
+"""The further fields of a task that every stage has, by subject. TaskSpec has them all."""
 
 from typing import Annotated, Literal
 
@@ -28,7 +28,7 @@ class PlacementFields(BaseFields):
     _sorted_labels = field_validator("labels", "tags")(sorted_by_key)
 
     def given_priority(self) -> dict[str, int]:
-        """Return the field `priority` if it was set, even to its default. Internal.
+        """Return the field `priority` if it was set, even to its default.
 
         Without that field, a task that another task submits inherits the priority of that task.
         """

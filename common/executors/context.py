@@ -23,7 +23,7 @@ def _own_environment() -> Mapping[str, str]:
 
 @dataclass(frozen=True, slots=True)
 class ReuseLimits:
-    """Internal. When the workers of tasks with `reuse` are ended."""
+    """When the workers of tasks with `reuse` are ended."""
 
     workers: int = 8
     """How many are kept for each user."""
@@ -62,14 +62,12 @@ class ExecutorContext:
     enclosures: ProcessGroups = field(default_factory=ProcessTrees)
     """Creates the process group of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
-    """Internal. Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
+    """Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
     needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
-    """Internal. Stage 5 adds files to a filled $TASK_NEEDS. Returns warnings; may raise OSError."""
+    """Stage 5 adds files to a filled $TASK_NEEDS. Returns warnings; may raise OSError."""
     user: TaskUser | None = None
-    """Internal. The user of all its tasks, if that is not the agent's."""
+    """The user of all its tasks, if that is not the agent's."""
     reuse: ReuseLimits = field(default_factory=ReuseLimits)
-    """Internal."""
     sandbox: Sandbox | None = None
-    """Internal. Runs all its commands, if they must not run outside."""
+    """Runs all its commands, if they must not run outside."""
     progress: ProgressFiles = field(default_factory=ProgressFiles, kw_only=True)
-    """Internal."""

@@ -175,7 +175,7 @@ def _is_unchanged(directory: str | Path) -> bool:
 
 
 def lock_directory(directory: Path) -> int:
-    """Lock a directory until the returned descriptor is closed. Raises OSError if it is locked already. Internal."""
+    """Lock a directory until the returned descriptor is closed. Raises OSError if it is locked already."""
     handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     try:
         fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)

@@ -1,4 +1,4 @@
-"""Internal. DirectoryPool: an empty directory for each attempt, for files that few attempts write."""
+"""DirectoryPool: an empty directory for each attempt, for files that few attempts write."""
 
 import os
 import tempfile

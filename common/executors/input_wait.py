@@ -1,4 +1,4 @@
-"""Internal. InputWait: how an attempt waits for its input, like the output of a needed task, before its command starts.
+"""InputWait: how an attempt waits for its input, like the output of a needed task, before its command starts.
 
 The wait has a limit. The leader evicts an agent whose attempt runs 30 seconds past its `timeout`, and that would also
 stop the agent's other tasks. So the attempt gives up a little earlier, and its task goes back into the queue.

@@ -26,7 +26,7 @@ _TYPE = re.compile(r"[A-Z][A-Z0-9_]{0,63}")
 
 
 class TaskUsers(Protocol):
-    """Decides for one boot of an agent who runs each task. Internal; stage5_ops/agents/users implements it."""
+    """Decides for one boot of an agent who runs each task. stage5_ops/agents/users implements it."""
 
     @property
     def names(self) -> Sequence[str]:
@@ -80,7 +80,7 @@ def load_executors(
 
 
 def custom_types(executors: Mapping[str, Executor]) -> set[str]:
-    """Return the task types whose executor is not a built-in one. Internal."""
+    """Return the task types whose executor is not a built-in one."""
     return {type_ for type_, executor in executors.items() if type(executor) not in _BUILT_IN.values()}
 
 
@@ -94,7 +94,7 @@ def _executor(point: EntryPoint, context: ExecutorContext) -> Executor:
 
 
 def create_executor(make: Callable[..., Executor], context: ExecutorContext) -> Executor:
-    """Call `make`, with the context if it needs an argument. Internal."""
+    """Call `make`, with the context if it needs an argument."""
     try:
         inspect.signature(make).bind()
     except TypeError:

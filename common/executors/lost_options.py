@@ -1,4 +1,4 @@
-"""Warns if a task lacks options of its function's decorator. The server can't see them in a name. Internal."""
+"""Warns if a task lacks options of its function's decorator. The server can't see them in a name."""
 
 from dataclasses import replace
 

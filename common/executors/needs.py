@@ -1,4 +1,4 @@
-"""Fills $TASK_NEEDS with the results of the tasks that a task needs. Internal."""
+"""Fills $TASK_NEEDS with the results of the tasks that a task needs."""
 
 import math
 from collections.abc import Callable, Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Adds warnings to a success, from what the agent has observed. Internal."""
+"""Adds warnings to a success, from what the agent has observed."""
 
 from common.domain.result import Result
 from common.domain.status import Status

@@ -1,4 +1,4 @@
-"""Turns what the process of a call has reported into the call's Result. Internal."""
+"""Turns what the process of a call has reported into the call's Result."""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""ShellErrorWatch: finds the first error that a task's shell reports in its output. Internal.
+"""ShellErrorWatch: finds the first error that a task's shell reports in its output.
 
 A shell begins its errors with its `$0` and a line number, like `sh: 1: let: not found`. The file of a script is a `$0`
 that no other shell has. But `sh` is also the name of the shells that make, npm and many other programs start. An error

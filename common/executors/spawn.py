@@ -1,4 +1,4 @@
-"""Describes the process of an attempt, and starts it. process.py runs it to its end. Internal."""
+"""Describes the process of an attempt, and starts it. process.py runs it to its end."""
 
 import os
 import subprocess
@@ -43,7 +43,7 @@ class Command:
 
 
 class NoSandbox(Exception):
-    """Internal. The machine can't make sandboxes. The message says why, and what to do."""
+    """The machine can't make sandboxes. The message says why, and what to do."""
 
 
 class Sandbox(Protocol):

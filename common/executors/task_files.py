@@ -1,4 +1,4 @@
-"""Internal. Where Python finds the code of a task for which stage 5 has prepared `files` or `dependencies`."""
+"""Where Python finds the code of a task for which stage 5 has prepared `files` or `dependencies`."""
 
 import sys
 from dataclasses import replace

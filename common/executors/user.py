@@ -1,4 +1,4 @@
-"""What executors need to run tasks as other users. Internal; stage5_ops/agents/users implements it."""
+"""What executors need to run tasks as other users. stage5_ops/agents/users implements it."""
 
 import subprocess
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Reads a file that a task has written. Internal."""
+"""Reads a file that a task has written."""
 
 import errno
 import fcntl

@@ -1,4 +1,4 @@
-"""BasicStore: the store of stage 1. Internal."""
+"""BasicStore: the store of stage 1."""
 
 from typing import TypeVar
 

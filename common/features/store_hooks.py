@@ -1,4 +1,4 @@
-"""What the features add to the store's operations. The core's store calls them only through this module. Internal.
+"""What the features add to the store's operations. The core's store calls them only through this module.
 
 None of these hooks writes to Redis. Those named `add_…` change their arguments; the others only return a value.
 common/store/scripts/hooks.lua has the hooks of the scripts.

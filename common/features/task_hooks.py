@@ -1,4 +1,4 @@
-"""What the features add to a task. The core's types use the features only through this module. Internal.
+"""What the features add to a task. The core's types use the features only through this module.
 
 It imports their declarations and records, but none of their stores or operations.
 """

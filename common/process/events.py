@@ -1,4 +1,4 @@
-"""Lets a thread wait for the first of several events, without polling them. Internal."""
+"""Lets a thread wait for the first of several events, without polling them."""
 
 import threading
 

@@ -51,24 +51,24 @@ def load_extension(kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
 
 
 def load_part(setting: str, text: str, make: Callable[[Any], T]) -> T:
-    """Like `load_extension`, for the import string in a setting like DTS_BUS. Internal."""
+    """Like `load_extension`, for the import string in a setting like DTS_BUS."""
     return load_extension("setting", _named("setting", setting, text, ""), make)
 
 
 def implementing(interface: type, part: T) -> T:
-    """Return `part`. Raises TypeError if it lacks methods of this protocol. Internal."""
+    """Return `part`. Raises TypeError if it lacks methods of this protocol."""
     if missing := [name for name in vars(interface) if name[0] != "_" and not callable(getattr(part, name, None))]:
         raise TypeError(f"it lacks these methods of a {interface.__name__}: {', '.join(missing)}")
     return part
 
 
 def describe_error(error: BaseException) -> str:
-    """Return an error that the caller has caught from an extension, with its file and line. Internal."""
+    """Return an error that the caller has caught from an extension, with its file and line."""
     return f"{error!r:.300}{place_of(error)}"
 
 
 def place_of(error: BaseException) -> str:
-    """Return the first line of a traceback inside an extension, like " in mine.py, line 3", or ''. Internal."""
+    """Return the first line of a traceback inside an extension, like " in mine.py, line 3", or ''."""
     for frame, line in traceback.walk_tb(error.__traceback__):
         package = frame.f_globals.get("__name__", "").partition(".")[0]
         if not _OURS.fullmatch(package) and package not in sys.stdlib_module_names:

@@ -1,4 +1,4 @@
-"""Keeps a running process from importing the modules of a release that was installed after its start. Internal.
+"""Keeps a running process from importing the modules of a release that was installed after its start.
 
 They would not fit the modules that it has loaded already.
 """

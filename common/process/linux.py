@@ -1,4 +1,4 @@
-"""Refuses to run Linux-only features on other systems. Internal."""
+"""Refuses to run Linux-only features on other systems."""
 
 import sys
 

@@ -62,12 +62,12 @@ class Service(ABC):
 
 
 def seconds_until_tick(period: float, now: float) -> float:
-    """Return the seconds until the next multiple of `period`. Threads that wake together cost much less. Internal."""
+    """Return the seconds until the next multiple of `period`. Threads that wake together cost much less."""
     return period - now % period
 
 
 def next_tick(period: float) -> float:
-    """Return the seconds from now until the next multiple of `period`, for a periodic step to return. Internal."""
+    """Return the seconds from now until the next multiple of `period`, for a periodic step to return."""
     return seconds_until_tick(period, time.monotonic())
 
 
@@ -78,7 +78,7 @@ def interrupt_of(source: object) -> Callable[[], None] | None:
 
 @dataclass(slots=True, eq=False)
 class ServiceHealth:
-    """How the steps of a running service have gone. Times are monotonic. Stage 5 reports lasting failures. Internal."""
+    """How the steps of a running service have gone. Times are monotonic. Stage 5 reports lasting failures."""
 
     name: str
     step_began: float | None = None

@@ -87,7 +87,7 @@ class PollingRegistry(ABC):
     def leader(self, office: str) -> tuple[str, int] | None: ...
 
     def renew(self) -> None:
-        """Renew all entries and poll all watches now. Does not block. Internal."""
+        """Renew all entries and poll all watches now. Does not block."""
         self._wake_workers()
 
     def close(self) -> None:

@@ -102,7 +102,7 @@ class RpcClient:
         raise last_error or NoProvider
 
     def addresses(self) -> Sequence[str]:
-        """Internal. Return the addresses of the providers that it knows now."""
+        """Return the addresses of the providers that it knows now."""
         return self._providers()
 
     def connect(self) -> None:

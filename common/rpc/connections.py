@@ -112,7 +112,7 @@ class _Provider:
 
 
 class TryAnotherProvider(Exception):
-    """Internal. A provider is unreachable, is stopping, has not answered, or can't use its store."""
+    """A provider is unreachable, is stopping, has not answered, or can't use its store."""
 
     def __init__(self, error: Unavailable, *, affects_all: bool = False) -> None:
         self.error = error
@@ -121,12 +121,12 @@ class TryAnotherProvider(Exception):
 
 
 def is_store_error(error: Unavailable) -> bool:
-    """Return whether a provider has reported this error because its store has failed. Internal."""
+    """Return whether a provider has reported this error because its store has failed."""
     return id_of(str(error)) == STORE_ERROR
 
 
 class ConnectionPool:
-    """Internal. Idle connections and recent failures of each provider. Thread-safe."""
+    """Idle connections and recent failures of each provider. Thread-safe."""
 
     def __init__(self, dial: Callable[[str], ProviderConnection], timeout: float, clock: Clock) -> None:
         self._dial = dial

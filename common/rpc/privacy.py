@@ -1,4 +1,4 @@
-"""Whether others on the network can read a connection. The values of secrets never use such a one. Internal."""
+"""Whether others on the network can read a connection. The values of secrets never use such a one."""
 
 import socket
 import ssl

@@ -241,7 +241,7 @@ class _BoundedChannel(Channel):  # type: ignore[misc]  # rpyc has no types
 
 
 class ThreadPerConnection(ThreadedServer):  # type: ignore[misc]  # rpyc has no types
-    """rpyc's server, which calls `serve` in a new thread for each connection. Internal."""
+    """rpyc's server, which calls `serve` in a new thread for each connection."""
 
     def __init__(self, serve: Callable[[socket.socket], None], host: str, port: int) -> None:
         self._authenticate_and_serve_client = serve

@@ -1,4 +1,4 @@
-"""Compares two definitions field by field, without showing their secrets. Internal."""
+"""Compares two definitions field by field, without showing their secrets."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,4 +1,4 @@
-"""RPC, the REST API and the console, with their keys and logins. Internal."""
+"""RPC, the REST API and the console, with their keys and logins."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""How agents run tasks, and where `dts infra install` gets its jars. Internal."""
+"""How agents run tasks, and where `dts infra install` gets its jars."""
 
 from pathlib import Path
 from typing import Annotated, Literal

@@ -1,4 +1,4 @@
-"""Notifications, metrics and logs. Internal."""
+"""Notifications, metrics and logs."""
 
 from pathlib import Path
 from typing import Literal

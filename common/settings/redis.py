@@ -1,4 +1,4 @@
-"""How to reach the Redis that stores the tasks. Internal."""
+"""How to reach the Redis that stores the tasks."""
 
 from pathlib import Path
 from typing import Literal

@@ -1,4 +1,4 @@
-"""What is kept for how long: in Redis, in the archive, and as files of tasks. Internal."""
+"""What is kept for how long: in Redis, in the archive, and as files of tasks."""
 
 from typing import Literal
 

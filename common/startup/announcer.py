@@ -1,4 +1,4 @@
-"""FeatureAnnouncer: stores the features of a process, and stops it if it lacks a used one. Internal."""
+"""FeatureAnnouncer: stores the features of a process, and stops it if it lacks a used one."""
 
 import logging
 import threading

@@ -1,4 +1,4 @@
-"""ClockWatch: compares the store's clock with the time that has really passed. Internal."""
+"""ClockWatch: compares the store's clock with the time that has really passed."""
 
 import logging
 

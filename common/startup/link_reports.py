@@ -1,4 +1,4 @@
-"""What the schedulers and task-managers of stage 5 report in the registry about their links to servers. Internal."""
+"""What the schedulers and task-managers of stage 5 report in the registry about their links to servers."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Lets services sleep while the store has no work for them, and wakes them when work arrives. Internal.
+"""Lets services sleep while the store has no work for them, and wakes them when work arrives.
 
     waker.work(keys.unreachable).subscribe(scan)
 

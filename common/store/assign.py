@@ -46,11 +46,11 @@ class Deferral:
     why: str
     delay: float = 0.0
     requirements_digest: str = ""
-    """Internal. If it is set, the leader parks the task instead, with all others that have this digest."""
+    """If it is set, the leader parks the task instead, with all others that have this digest."""
 
 
 class WakeRequest(NamedTuple):
-    """A request to move tasks from a wait queue back to the queue. Internal."""
+    """A request to move tasks from a wait queue back to the queue."""
 
     wait_queue: str
     wanted: int
@@ -60,7 +60,7 @@ class WakeRequest(NamedTuple):
 
 
 class WakeResult(NamedTuple):
-    """The result of a WakeRequest. Internal."""
+    """The result of a WakeRequest."""
 
     answer: Answer
     enqueued: int
@@ -69,7 +69,7 @@ class WakeResult(NamedTuple):
 
 
 class AssignOperations(BaseWriter):
-    """The operations of the leading scheduler, and of operators who drain agents. Internal."""
+    """The operations of the leading scheduler, and of operators who drain agents."""
 
     def ready_tasks(self, limit: int = SCRIPT_BATCH_SIZE, *, among: Sequence[str] = ()) -> list[Task]:
         """Return up to `limit` ready tasks in the order of the queue, without their content.
@@ -131,7 +131,7 @@ class AssignOperations(BaseWriter):
         """Move ready tasks that no agent can take now out of the queue, into wait queues, until `wake` is called.
 
         Tasks are grouped into wait queues by their requirements. Large workflows may get separate queues, for fairness.
-        Returns OK and the names of the queues used, or FENCED if the caller is no longer the leader. Internal.
+        Returns OK and the names of the queues used, or FENCED if the caller is no longer the leader.
         """
         encode_reason = cache(encode_wait_reason)
 

@@ -38,7 +38,7 @@ ScriptObserver = Callable[[str, Sequence[Any]], object]
 There is one reply per item, as described in the script's header.
 """
 ScriptInput = tuple[list[str], list[Any]]
-"""Keys and arguments for a script: those of one item, or those that all items of a call share. Internal."""
+"""Keys and arguments for a script: those of one item, or those that all items of a call share."""
 MAX_SUMMARY_BYTES = 1000
 """How many bytes of content, arguments and environment are read for lists of tasks."""
 Hash = dict[str, str] | Exception
@@ -75,7 +75,7 @@ class Limits:
 
 
 class BaseReader:
-    """Reads tasks and leases by their ids. Thread-safe; raises Unavailable and CorruptTask. Internal."""
+    """Reads tasks and leases by their ids. Thread-safe; raises Unavailable and CorruptTask."""
 
     def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
         self.keys = keys or Keys()
@@ -201,7 +201,7 @@ class BaseReader:
 
 
 class BaseWriter(BaseReader):
-    """Calls the scripts that change tasks. Its subclasses have the operations. Thread-safe. Internal."""
+    """Calls the scripts that change tasks. Its subclasses have the operations. Thread-safe."""
 
     def __init__(
         self,
@@ -223,19 +223,19 @@ class BaseWriter(BaseReader):
             self._observer(name, items)
 
     def change_limits(self, **changes: Any) -> Limits:
-        """Change fields of the limits, and return the earlier limits. Internal."""
+        """Change fields of the limits, and return the earlier limits."""
         earlier = self._limits
         self._limits = replace(self._limits, **changes)
         return earlier
 
     @property
     def pending_bound(self) -> int:
-        """How many tasks may wait. Internal."""
+        """How many tasks may wait."""
         return self._limits.pending
 
     @property
     def run_budget(self) -> int:
-        """The most tasks that one run of a workflow may have, including its child runs. Internal."""
+        """The most tasks that one run of a workflow may have, including its child runs."""
         return self._limits.run_budget
 
     def _queue_keys(self) -> list[str]:
@@ -287,7 +287,7 @@ class _Prefetcher(Generic[T]):
 
 
 def join_inputs(inputs: Iterable[ScriptInput]) -> ScriptInput:
-    """Return the keys of all inputs in one new list, and their arguments in another. Internal."""
+    """Return the keys of all inputs in one new list, and their arguments in another."""
     keys: list[str] = []
     args: list[Any] = []
     for more_keys, more_args in inputs:

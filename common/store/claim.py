@@ -1,4 +1,4 @@
-"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start. Internal."""
+"""Shortcuts that take two steps in one script: stage 1's `claim`, and a report with the next start."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -48,7 +48,7 @@ class ClaimOperations(StartOperations):
     def report_and_start(
         self, results: Sequence[FinishedAttempt], attempts: Sequence[Attempt], agent: str, boot_id: str
     ) -> Pipelined[tuple[list[tuple[Answer, Status | None]], list[tuple[Answer, Task | None]]]]:
-        """Internal. Do `report` and then `start` in one script. Returns the answers of both.
+        """Do `report` and then `start` in one script. Returns the answers of both.
 
         `results` and `attempts` may each have 0 to SCRIPT_BATCH_SIZE items. The tasks come without `needed`, which
         joined agents don't use.

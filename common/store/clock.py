@@ -1,4 +1,4 @@
-"""ClockOperations: what the store does when its clock jumps (scripts/lib/clock.lua). Internal."""
+"""ClockOperations: what the store does when its clock jumps (scripts/lib/clock.lua)."""
 
 from dataclasses import dataclass
 from typing import Any, Literal

@@ -71,7 +71,7 @@ def encode_submission(submission: Submission) -> list[str]:
 
 
 def decode_error(fields: Mapping[str, str]) -> str:
-    """Return the error text of a task. Internal.
+    """Return the error text of a task.
 
     If translation ids are stored with it, the text is a Phrase: a subclass of str that can be translated.
     """

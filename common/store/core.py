@@ -1,4 +1,4 @@
-"""CoreStore: the life of a task in Redis. Each change is atomic and fenced, and runs in one Lua script. Internal."""
+"""CoreStore: the life of a task in Redis. Each change is atomic and fenced, and runs in one Lua script."""
 
 from common.store.assign import AssignOperations
 from common.store.claim import ClaimOperations

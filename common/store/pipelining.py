@@ -1,4 +1,4 @@
-"""Runs the scripts of many callers in one round trip, so that they share a sync and a wait for replicas. Internal.
+"""Runs the scripts of many callers in one round trip, so that they share a sync and a wait for replicas.
 
 An operation is written for one caller, as a generator: `reply = yield ScriptCall(…)`. Each script is atomic, as usual,
 but the scripts of one round trip are not atomic together.

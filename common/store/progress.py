@@ -1,4 +1,4 @@
-"""Converts a task's progress to and from the store (scripts/lib/progress.lua). Internal."""
+"""Converts a task's progress to and from the store (scripts/lib/progress.lua)."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""An agent reports the output and the result of an attempt. Internal.
+"""An agent reports the output and the result of an attempt.
 
 The head of a log is the start of the output. Once the head is full, the newest output of a running attempt is stored
 in a ring, the live tail.

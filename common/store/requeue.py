@@ -1,4 +1,4 @@
-"""A task is taken back from its agent, and waits again. Internal."""
+"""A task is taken back from its agent, and waits again."""
 
 from collections.abc import Sequence
 

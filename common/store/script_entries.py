@@ -1,4 +1,4 @@
-"""Passes audit entries to the script that creates their tasks, so that both are stored in one step. Internal."""
+"""Passes audit entries to the script that creates their tasks, so that both are stored in one step."""
 
 from collections.abc import Sequence
 from contextvars import ContextVar

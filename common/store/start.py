@@ -60,7 +60,7 @@ class _NeededTask(NamedTuple):
 
 
 class StartOperations(ReportOperations):
-    """The operations with which agents start tasks. Internal."""
+    """The operations with which agents start tasks."""
 
     secret_gate: Callable[[Sequence[Attempt], Sequence[Grant]], list[Grant]] | None = None
     """A function that adds the values of secrets to grants, or fails their attempts.
@@ -68,7 +68,7 @@ class StartOperations(ReportOperations):
     Task-managers of stage 5 set it.
     """
     add_run_variables: Callable[[Sequence[dict[str, str]]], None] | None = None
-    """Internal. A function that adds the names of their runs to granted tasks. Task-managers of stage 5 set it."""
+    """A function that adds the names of their runs to granted tasks. Task-managers of stage 5 set it."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot_id: str) -> list[tuple[Answer, Task | None]]:
         """Ask for permission to start these attempts: SCHEDULED or DISPATCHED -> RUNNING.
@@ -222,12 +222,12 @@ def _needs_secret_gate(grant: Grant) -> bool:
 
 
 def decode_grants(answers: Iterable[Sequence[Any]]) -> list[Grant]:
-    """Convert the replies of the script `start`, each an answer and a task's hash as a flat list. Internal."""
+    """Convert the replies of the script `start`, each an answer and a task's hash as a flat list."""
     return [Grant(ANSWERS[answer], pairs_to_dict(flat_hash)) for answer, flat_hash in answers]
 
 
 def pairs_to_dict(flat: list[str]) -> dict[str, str]:
-    """Convert a list of alternating names and values to a dict. Internal."""
+    """Convert a list of alternating names and values to a dict."""
     texts = iter(flat)
     # Both arguments are the same iterator, so each pair takes two consecutive texts.
     return dict(zip(texts, texts, strict=True))

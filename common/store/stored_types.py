@@ -1,4 +1,4 @@
-"""Derives how a field of a task is stored from the field's declaration. Internal."""
+"""Derives how a field of a task is stored from the field's declaration."""
 
 from dataclasses import fields
 from types import NoneType, UnionType

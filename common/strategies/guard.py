@@ -1,4 +1,4 @@
-"""GuardedStrategy: a custom strategy that raises, hangs or returns the wrong thing delays only one task. Internal."""
+"""GuardedStrategy: a custom strategy that raises, hangs or returns the wrong thing delays only one task."""
 
 import threading
 import time

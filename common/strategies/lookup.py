@@ -39,7 +39,7 @@ def load_strategies(settings: Mapping[str, str], installed: Iterable[EntryPoint]
 
 
 def guard_custom_strategies(strategies: Mapping[str, Strategy]) -> dict[str, Strategy]:
-    """Return the strategies, with each custom one wrapped so that its errors and hangs are caught. Internal."""
+    """Return the strategies, with each custom one wrapped so that its errors and hangs are caught."""
     return {
         name: strategy if type(strategy) in _BUILT_IN.values() else GuardedStrategy(strategy)
         for name, strategy in strategies.items()

@@ -105,7 +105,7 @@ class AgentPool:
         self._choice_count = 0
         """How many times an agent was chosen. It numbers the choices, to show which agent has waited longest."""
         self.version = 0
-        """Internal. It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
+        """It rises when agents join or leave, change labels or owners, or stop or resume getting tasks."""
 
     def __len__(self) -> int:
         return len(self._members)
@@ -146,7 +146,7 @@ class AgentPool:
             view.update(self._with_rarest_label(requirements))
 
     def fitting(self, requirements: Requirements) -> list[Candidate]:
-        """Return the agents that meet the requirements, even the full ones. Internal."""
+        """Return the agents that meet the requirements, even the full ones."""
         return [agent for agent in self._with_rarest_label(requirements).values() if fits(agent, requirements)]
 
     def note(self, agent: str, held: int, window: int | None = None, busy: float | None = None) -> None:
@@ -266,7 +266,7 @@ class CandidateView:
         self._available = [candidate for candidate in self._fitting if free_capacity(candidate, self._project) > 0]
         self._heaps.clear()
         self.without_borrowed: CandidateView | None = self._view_of_own_agents()
-        """Internal. This view without the agents that are borrowed from other projects; None if none is borrowed."""
+        """This view without the agents that are borrowed from other projects; None if none is borrowed."""
 
     def _view_of_own_agents(self) -> "CandidateView | None":
         """Return a view of only the agents that the tasks' project owns, or None if it owns all agents of this view."""
@@ -311,7 +311,7 @@ class CandidateView:
 
 
 def free_capacity(candidate: Candidate, project: str) -> int:
-    """Return how many more tasks of a project the agent may get now. Internal.
+    """Return how many more tasks of a project the agent may get now.
 
     The project that owns the agent gets all its free capacity (`room`), which is 0 while it is cordoned (`shut`).
     Other projects are guests: the agent's tasks in flight (`held`) must stay within a lower limit, without prefetch.
@@ -322,7 +322,7 @@ def free_capacity(candidate: Candidate, project: str) -> int:
 
 
 def fits_if_accepted(candidate: Candidate, ownership: Ownership, asked: Requirements) -> bool:
-    """Return whether the agent is offered to the task's project, and would fit as a borrowed one. Internal."""
+    """Return whether the agent is offered to the task's project, and would fit as a borrowed one."""
     project = asked[4]
     if project not in ownership.offered:
         return False
@@ -369,7 +369,7 @@ def _fill_in_defaults(requirements: tuple[Any, ...]) -> Requirements:
 
 
 def awaited_machine(lent: Candidate, asked: Requirements) -> str:
-    """Return the machine of the task's own project that keeps it off this borrowed one, or ''. Internal.
+    """Return the machine of the task's own project that keeps it off this borrowed one, or ''.
 
     Unless the task asks for a sandbox, it may need that machine's files. So it waits while the machine is full,
     drained or disconnected, or refuses untrusted tasks.

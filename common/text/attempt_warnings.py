@@ -1,4 +1,4 @@
-"""The warnings about what an agent saw in an attempt that succeeded. Internal."""
+"""The warnings about what an agent saw in an attempt that succeeded."""
 
 from common.text.error_line import error_line
 from common.text.phrases import Phrase, phrase

@@ -50,7 +50,7 @@ def duration_text(seconds: float) -> str:
 
 
 def rough_duration(seconds: float) -> str:
-    """Return a duration as a message in one unit, like "9 minutes". Internal."""
+    """Return a duration as a message in one unit, like "9 minutes"."""
     if seconds >= 10 * 86_400:
         return phrase("days", "{} days", round(seconds / 86_400))
     if seconds >= 7200:

@@ -1,4 +1,4 @@
-"""Summarizes a failed program's output in one line. Pages, commands and messages all show it. Internal.
+"""Summarizes a failed program's output in one line. Pages, commands and messages all show it.
 
 The summary begins with the last line that is not a stack frame, because lists cut off its end. If a line shortly before
 that one looks like an error, it is added. That is only a guess: scripts often go on after a harmless complaint.

@@ -1,4 +1,4 @@
-"""Formats counts and sizes as text, and reads and writes JSON. Internal."""
+"""Formats counts and sizes as text, and reads and writes JSON."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Internal. Patterns that choose jobs, like `report*`. Tokens of runners and secrets have a list of them.
+"""Patterns that choose jobs, like `report*`. Tokens of runners and secrets have a list of them.
 
 A pattern is the id of a job, in which `*` stands for any text. Upper and lower case differ.
 """

@@ -1,4 +1,4 @@
-"""Recognises values that look like passwords, so that commands and diffs don't print them. Internal."""
+"""Recognises values that look like passwords, so that commands and diffs don't print them."""
 
 import re
 

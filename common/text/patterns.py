@@ -1,4 +1,4 @@
-"""Regular expressions that are compiled at their first use. Internal."""
+"""Regular expressions that are compiled at their first use."""
 
 import re
 from typing import Any, AnyStr, cast

@@ -1,4 +1,4 @@
-"""Converts timestamps, like 2027-01-07T06:00:00.250Z, to and from seconds and milliseconds since 1970. Internal.
+"""Converts timestamps, like 2027-01-07T06:00:00.250Z, to and from seconds and milliseconds since 1970.
 
 The `from_` functions write them as the store's scripts do, so that they sort like their times. The `to_` functions read
 any ISO 8601 time, and treat one without a zone as local time.

@@ -38,7 +38,7 @@ def parse_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:
 
 
 def parse_typed_documents(text: str, name: str, refusal: type[Rejected]) -> list[Any]:
-    """Internal: like `parse_documents`, but numbers and booleans keep their text, for `coerce`."""
+    """Like `parse_documents`, but numbers and booleans keep their text, for `coerce`."""
     if len(text) > MAX_FILE:
         raise refusal(f"{name} {_TOO_LARGE}")
     # Files that were joined have a byte-order mark each, and DOS programs end a file with Ctrl-Z.

@@ -13,7 +13,7 @@ from dts_client.tls import load_ca_file, trusting, verify_like_curl
 
 
 def connection_context(ca: str | Path | None, setting: str) -> ssl.SSLContext:
-    """Like `trusting`, but raises OSError, which libraries expect while they connect. Internal."""
+    """Like `trusting`, but raises OSError, which libraries expect while they connect."""
     try:
         return trusting(Path(ca) if ca else "", setting)
     except BadSetting as error:

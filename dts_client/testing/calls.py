@@ -1,4 +1,4 @@
-"""Calls the function of a task in this process, with its retries. Internal."""
+"""Calls the function of a task in this process, with its retries."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""The rules of `submits`, for the requests that a task makes in the test mode. Internal."""
+"""The rules of `submits`, for the requests that a task makes in the test mode."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""Record: a task of the test mode, made from the document that a server would get. Internal."""
+"""Record: a task of the test mode, made from the document that a server would get."""
 
 from copy import deepcopy
 from datetime import UTC, datetime

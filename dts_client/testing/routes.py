@@ -1,4 +1,4 @@
-"""Routes: answers the requests of clients in the test mode, as the REST API would. Internal."""
+"""Routes: answers the requests of clients in the test mode, as the REST API would."""
 
 import json
 import uuid

@@ -1,4 +1,4 @@
-"""Runner: keeps the tasks of the test mode, and runs each when those that it needs have ended. Internal."""
+"""Runner: keeps the tasks of the test mode, and runs each when those that it needs have ended."""
 
 import threading
 from collections import deque

@@ -1,4 +1,4 @@
-"""Resolves the references of a step in the test mode. Internal."""
+"""Resolves the references of a step in the test mode."""
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The variables that an agent gives to an attempt, and the folders that they name. Internal."""
+"""The variables that an agent gives to an attempt, and the folders that they name."""
 
 import shutil
 import tempfile

@@ -1,4 +1,4 @@
-"""Measures what users of `dts server` notice: waiting for results, throughput, commands and idle load. Internal."""
+"""Measures what users of `dts server` notice: waiting for results, throughput, commands and idle load."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""A task as commands get it: from the store with its model, or from the API with its document. Internal."""
+"""A task as commands get it: from the store with its model, or from the API with its document."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields

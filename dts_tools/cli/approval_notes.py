@@ -1,4 +1,4 @@
-"""Tells who has started a run that it waits for an approval, and which command the approver needs. Internal."""
+"""Tells who has started a run that it waits for an approval, and which command the approver needs."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""Shows what `dts schedule backfill` would do, and asks before it repeats work. Internal."""
+"""Shows what `dts schedule backfill` would do, and asks before it repeats work."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

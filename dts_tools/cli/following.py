@@ -1,4 +1,4 @@
-"""Prints the output of a run as it comes. In a workflow, each line begins with the name of its task. Internal."""
+"""Prints the output of a run as it comes. In a workflow, each line begins with the name of its task."""
 
 import threading
 from collections.abc import Callable, Mapping, Sequence

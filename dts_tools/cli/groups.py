@@ -1,4 +1,4 @@
-"""Groups of commands that understand the words in words.py, and help that begins with what matters. Internal."""
+"""Groups of commands that understand the words in words.py, and help that begins with what matters."""
 
 from collections.abc import Sequence
 from copy import copy

@@ -1,4 +1,4 @@
-"""`--again`, and what commands say when a job with `once` refuses to do its work again. Internal."""
+"""`--again`, and what commands say when a job with `once` refuses to do its work again."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,4 +1,4 @@
-"""The commands that need Linux. On other systems they are refused before they read an option. Internal."""
+"""The commands that need Linux. On other systems they are refused before they read an option."""
 
 from collections.abc import Sequence
 

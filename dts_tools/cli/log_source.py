@@ -1,4 +1,4 @@
-"""Chooses the task whose output `dts logs` prints for a run or a step. Internal."""
+"""Chooses the task whose output `dts logs` prints for a run or a step."""
 
 from collections.abc import Sequence
 from functools import partial

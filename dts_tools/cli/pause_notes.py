@@ -1,4 +1,4 @@
-"""What commands on schedules show of the pauses of jobs, which stage 5 has. Internal."""
+"""What commands on schedules show of the pauses of jobs, which stage 5 has."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""What commands on schedules and jobs show of the problems that stage 5 has found. Internal."""
+"""What commands on schedules and jobs show of the problems that stage 5 has found."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Literal

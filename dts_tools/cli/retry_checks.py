@@ -1,4 +1,4 @@
-"""What `dts retry` asks a server of stage 5: the order of runs, their obstacles, and repeated work. Internal."""
+"""What `dts retry` asks a server of stage 5: the order of runs, their obstacles, and repeated work."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""What `dts retry` says about older revisions and releases, and about progress. Internal."""
+"""What `dts retry` says about older revisions and releases, and about progress."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

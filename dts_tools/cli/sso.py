@@ -1,4 +1,4 @@
-"""The parts of `dts login` and `dts logout` for sessions with an OpenID provider. Internal."""
+"""The parts of `dts login` and `dts logout` for sessions with an OpenID provider."""
 
 from collections.abc import Mapping
 from contextlib import closing, suppress

@@ -1,4 +1,4 @@
-"""The option --status, which takes a status as dts prints it. Internal."""
+"""The option --status, which takes a status as dts prints it."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence

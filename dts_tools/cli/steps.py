@@ -1,4 +1,4 @@
-"""Reads a workflow by steps, from an API or a store. Internal."""
+"""Reads a workflow by steps, from an API or a store."""
 
 import threading
 from typing import cast

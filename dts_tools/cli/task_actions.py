@@ -1,4 +1,4 @@
-"""The shared parts of `dts cancel` and `dts retry`. Internal."""
+"""The shared parts of `dts cancel` and `dts retry`."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

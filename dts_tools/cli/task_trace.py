@@ -79,7 +79,7 @@ def source_for(path: str) -> LogSource:
 
 
 def lines_with(file: IO[bytes], needle: bytes) -> Iterator[str]:
-    """Yield lines with the task's id, and the stack traces below them. Other lines are not parsed. Internal."""
+    """Yield lines with the task's id, and the stack traces below them. Other lines are not parsed."""
     wanted = False
     while line := file.readline(LONGEST):
         wanted = needle in line or (wanted and line.startswith(b"    "))

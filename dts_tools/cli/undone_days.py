@@ -1,4 +1,4 @@
-"""Says which days `dts cancel` leaves undone, and closes them if asked to. Internal."""
+"""Says which days `dts cancel` leaves undone, and closes them if asked to."""
 
 from collections.abc import Mapping, Sequence
 from itertools import islice

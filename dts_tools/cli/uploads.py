@@ -1,4 +1,4 @@
-"""Selects and uploads the `files` of definitions for commands. Internal."""
+"""Selects and uploads the `files` of definitions for commands."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,4 @@
-"""The rest of a command between two reads of a task. It ends as soon as the task has news. Internal."""
+"""The rest of a command between two reads of a task. It ends as soon as the task has news."""
 
 import threading
 from collections.abc import Callable

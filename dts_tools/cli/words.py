@@ -1,4 +1,4 @@
-"""The words that people guess, and the commands that they stand for. Help and docs use none of them. Internal."""
+"""The words that people guess, and the commands that they stand for. Help and docs use none of them."""
 
 ALIASES = {
     "add": "create new set",

@@ -1,4 +1,4 @@
-"""The ways in which `dts retry` runs a workflow again. Internal."""
+"""The ways in which `dts retry` runs a workflow again."""
 
 from collections.abc import Sequence
 

@@ -51,7 +51,7 @@ def read_to_show(
 
 
 def print_workflow(connection: TaskConnection, found: WorkflowDocument, step: str = "", *, as_json: bool) -> None:
-    """Print what `read_to_show` has returned. Internal."""
+    """Print what `read_to_show` has returned."""
     if as_json:
         print_json(found)
     else:

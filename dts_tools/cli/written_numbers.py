@@ -1,4 +1,4 @@
-"""Warns of numbers that a call would not send as they are written. Only the file has their text. Internal."""
+"""Warns of numbers that a call would not send as they are written. Only the file has their text."""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,4 @@
-"""Internal. Keeps a copy of programs that have passed, like passed/stage-1, because the next stage rewrites them."""
+"""Keeps a copy of programs that have passed, like passed/stage-1, because the next stage rewrites them."""
 
 import filecmp
 import os

@@ -11,7 +11,7 @@ MOST = 400
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Internal. A mistake that any step can find: the id of its text in the section `program`, and its values."""
+    """A mistake that any step can find: the id of its text in the section `program`, and its values."""
 
     claim: str
     values: Mapping[str, object]

@@ -1,4 +1,4 @@
-"""Internal. What the course knows about Java: a student's Maven project, and our solutions."""
+"""What the course knows about Java: a student's Maven project, and our solutions."""
 
 import os
 import re

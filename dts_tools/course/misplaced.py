@@ -1,4 +1,4 @@
-"""Finds data that a student's program has written under a wrong key or path. Internal."""
+"""Finds data that a student's program has written under a wrong key or path."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping

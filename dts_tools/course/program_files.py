@@ -1,4 +1,4 @@
-"""Internal. The files that make up a student's programs, without libraries, caches and other copies."""
+"""The files that make up a student's programs, without libraries, caches and other copies."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""Finds out whether a TCP connection from this machine was opened by the user of this process. Internal."""
+"""Finds out whether a TCP connection from this machine was opened by the user of this process."""
 
 import os
 import socket

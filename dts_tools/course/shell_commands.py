@@ -1,4 +1,4 @@
-"""Turns the short commands of a check into lines that a student can paste into a terminal. Internal."""
+"""Turns the short commands of a check into lines that a student can paste into a terminal."""
 
 import re
 import shlex

@@ -1,4 +1,4 @@
-"""Internal. Our solution of a step: whole, as the change since the step before, or in a folder of its own."""
+"""Our solution of a step: whole, as the change since the step before, or in a folder of its own."""
 
 import difflib
 from collections.abc import Mapping

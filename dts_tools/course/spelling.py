@@ -1,4 +1,4 @@
-"""Finds a misspelt field in what a student's program has written. Internal."""
+"""Finds a misspelt field in what a student's program has written."""
 
 from collections.abc import Iterator
 from difflib import get_close_matches

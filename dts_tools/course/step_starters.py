@@ -1,4 +1,4 @@
-"""Internal. Copies the starter of a step into a student's folder. It never changes a student's program."""
+"""Copies the starter of a step into a student's folder. It never changes a student's program."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

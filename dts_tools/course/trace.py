@@ -1,4 +1,4 @@
-"""Trace: the messages and faults of one check, for the diagram after a mistake. Internal. No verdict depends on it."""
+"""Trace: the messages and faults of one check, for the diagram after a mistake. No verdict depends on it."""
 
 import re
 import threading

@@ -1,4 +1,4 @@
-"""ZooKeeperProxy: a cable to ZooKeeper that reports the changes that a program requests. Internal."""
+"""ZooKeeperProxy: a cable to ZooKeeper that reports the changes that a program requests."""
 
 import contextlib
 import socket

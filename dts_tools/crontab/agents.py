@@ -1,4 +1,4 @@
-"""Chooses the defaults of an import by what the agents support. Internal."""
+"""Chooses the defaults of an import by what the agents support."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,6 +1,6 @@
 """Converts the command of a crontab line to a script, and finds what would not work as its author expects.
 
-Internal: use dts_tools.crontab.parsing. Messages never quote a command, because it may contain a password.
+Use dts_tools.crontab.parsing. Messages never quote a command, because it may contain a password.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Makes readable ids for the lines of a crontab. Internal: use dts_tools.crontab.parsing."""
+"""Makes readable ids for the lines of a crontab. Use dts_tools.crontab.parsing."""
 
 import re
 from collections import Counter

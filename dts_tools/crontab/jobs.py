@@ -1,4 +1,4 @@
-"""Converts the schedule of a line to a job, and a schedule that runs it. Internal."""
+"""Converts the schedule of a line to a job, and a schedule that runs it."""
 
 from itertools import pairwise
 

@@ -1,4 +1,4 @@
-"""Finds the passwords in the lines of a crontab, and replaces them by secrets. Internal."""
+"""Finds the passwords in the lines of a crontab, and replaces them by secrets."""
 
 import re
 from collections.abc import Callable, Collection, Iterable

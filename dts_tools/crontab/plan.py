@@ -1,7 +1,7 @@
 """Finds the schedule that an earlier import made of each line of a crontab, also if the line was edited since.
 
 Lines have no identity, so they are compared with the stored schedules by command and time. A line whose schedule can't
-be determined is refused: creating one might run the job twice, and changing one might end another job. Internal.
+be determined is refused: creating one might run the job twice, and changing one might end another job.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Finds the program that does the work in a crontab's command. Internal: use dts_tools.crontab.parsing."""
+"""Finds the program that does the work in a crontab's command. Use dts_tools.crontab.parsing."""
 
 import re
 import shlex

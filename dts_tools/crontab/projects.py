@@ -1,4 +1,4 @@
-"""Keeps the import of a crontab within the project of its lines. Internal."""
+"""Keeps the import of a crontab within the project of its lines."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The limit that keeps the runs of one hanging line from taking all slots of their machine. Internal."""
+"""The limit that keeps the runs of one hanging line from taking all slots of their machine."""
 
 import hashlib
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The fields of stage 5 with which an imported line runs as in cron: once, despite outages, and on time. Internal."""
+"""The fields of stage 5 with which an imported line runs as in cron: once, despite outages, and on time."""
 
 from collections.abc import Mapping
 from typing import Any

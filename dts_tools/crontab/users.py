@@ -1,4 +1,4 @@
-"""Decides whether the lines of a crontab have a user before the command. Internal: use dts_tools.crontab.parsing.
+"""Decides whether the lines of a crontab have a user before the command. Use dts_tools.crontab.parsing.
 
 The accounts and programs of this machine don't count, because the crontab may come from another one.
 """

@@ -46,7 +46,7 @@ class Report:
         return (finding for group in self._groups for finding in group.findings)
 
     def drop_repeats(self, section: str, same_checks: Callable[[str], Sequence[str]]) -> None:
-        """Leave out those of a plug-in's checks that another check reports as at least as bad. Internal."""
+        """Leave out those of a plug-in's checks that another check reports as at least as bad."""
         verdicts = {check.name: check.verdict for checks in self.sections.values() for check in checks}
         if kept := [
             check

@@ -1,4 +1,4 @@
-"""Internal. Keeps a live view moving while one of its servers does not answer."""
+"""Keeps a live view moving while one of its servers does not answer."""
 
 import contextlib
 import threading

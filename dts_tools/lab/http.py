@@ -1,4 +1,4 @@
-"""HTTP requests of the lab and the demos. Internal."""
+"""HTTP requests of the lab and the demos."""
 
 from collections.abc import Mapping
 from functools import cache

@@ -1,4 +1,4 @@
-"""Reads processes with psutil, on systems that have no /proc, like macOS. Internal.
+"""Reads processes with psutil, on systems that have no /proc, like macOS.
 
 macOS hides the environment of its own programs, like /bin/sh and /bin/sleep, and most facts about processes of other
 users. psutil is imported late, so that `dts ps` on Linux does not load it.

@@ -1,4 +1,4 @@
-"""Internal. Says where to begin and what to do next. A bare `dts` loads this, so its imports are light."""
+"""Says where to begin and what to do next. A bare `dts` loads this, so its imports are light."""
 
 import shlex
 import shutil

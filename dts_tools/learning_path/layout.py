@@ -1,4 +1,4 @@
-"""Internal. Lays out the guide to the real code for a terminal or a pipe."""
+"""Lays out the guide to the real code for a terminal or a pipe."""
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest

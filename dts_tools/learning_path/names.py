@@ -1,4 +1,4 @@
-"""Internal. Finds the names that excerpts use without defining them. A reader needs an explanation of each."""
+"""Finds the names that excerpts use without defining them. A reader needs an explanation of each."""
 
 import ast
 import builtins

@@ -1,4 +1,4 @@
-"""Internal. The guide to a stage's real code: excerpts of it, each beside the course's last solution."""
+"""The guide to a stage's real code: excerpts of it, each beside the course's last solution."""
 
 import re
 import tomllib

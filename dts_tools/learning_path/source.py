@@ -1,4 +1,4 @@
-"""Internal. Cuts excerpts from the installed source of dts, so that no copy of the code can go stale."""
+"""Cuts excerpts from the installed source of dts, so that no copy of the code can go stale."""
 
 import ast
 import textwrap

@@ -1,4 +1,4 @@
-"""Internal. The learning path. Commands print their next step from it, and a test compares the READMEs with it."""
+"""The learning path. Commands print their next step from it, and a test compares the READMEs with it."""
 
 from dataclasses import dataclass
 from typing import Literal

@@ -1,4 +1,4 @@
-"""Internal. Prepares Chinese pages for browsers, which show each line break in a paragraph as a space."""
+"""Prepares Chinese pages for browsers, which show each line break in a paragraph as a space."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Internal. Adds source code to the READMEs of the stages: tiny files, excerpts of real files, and links to those."""
+"""Adds source code to the READMEs of the stages: tiny files, excerpts of real files, and links to those."""
 
 import re
 from collections.abc import Iterable

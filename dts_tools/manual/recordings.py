@@ -1,4 +1,4 @@
-"""Internal. Records the demos for the site. A demo that fails is left out with a warning."""
+"""Records the demos for the site. A demo that fails is left out with a warning."""
 
 import contextlib
 import shlex

@@ -75,7 +75,7 @@ def copy_pages() -> None:
 
 
 def extend_pages(source: Path, recorded: Collection[int]) -> None:
-    """Give the pages in `source` their code, their language, and links to the `recorded` demos. Internal."""
+    """Give the pages in `source` their code, their language, and links to the `recorded` demos."""
     for page in sorted(source.rglob("*.md")):
         text, name = page.read_text(encoding="utf-8"), page.relative_to(source).as_posix()
         language = "zh-CN" if name.endswith(".zh-CN.md") else "en"

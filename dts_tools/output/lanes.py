@@ -1,4 +1,4 @@
-"""Lanes: the columns and arrows of a sequence diagram, as text. Internal."""
+"""Lanes: the columns and arrows of a sequence diagram, as text."""
 
 from collections.abc import Collection, Sequence
 from itertools import accumulate

@@ -1,4 +1,4 @@
-"""Internal. What the prompt of `dts tiny` reads from the servers and sends to them."""
+"""What the prompt of `dts tiny` reads from the servers and sends to them."""
 
 import json
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Internal. A running tiny version: private servers, a folder to work in, and the processes."""
+"""A running tiny version: private servers, a folder to work in, and the processes."""
 
 import os
 from collections.abc import Collection, Iterator

@@ -1,4 +1,4 @@
-"""Internal. One process of a tiny version. It uses only process groups and pipes, so it also works on macOS."""
+"""One process of a tiny version. It uses only process groups and pipes, so it also works on macOS."""
 
 import os
 import signal

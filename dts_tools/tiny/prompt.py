@@ -1,4 +1,4 @@
-"""Internal. The commands that a learner types while a tiny version runs."""
+"""The commands that a learner types while a tiny version runs."""
 
 import json
 import shlex

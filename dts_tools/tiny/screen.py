@@ -1,4 +1,4 @@
-"""Internal. Prints the lines of all processes, each with its name, without disturbing what the learner is typing."""
+"""Prints the lines of all processes, each with its name, without disturbing what the learner is typing."""
 
 import contextlib
 import re

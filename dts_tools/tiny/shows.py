@@ -1,4 +1,4 @@
-"""Internal. `dts tiny N --show NAME`: types the commands of a script, and checks that its lines really appear."""
+"""`dts tiny N --show NAME`: types the commands of a script, and checks that its lines really appear."""
 
 import re
 import tomllib

@@ -1,4 +1,4 @@
-"""Internal. The servers and processes of each stage's tiny version."""
+"""The servers and processes of each stage's tiny version."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""The guards: the lines of each, and the tasks and faults that it is there for. Internal.
+"""The guards: the lines of each, and the tasks and faults that it is there for.
 
 Their descriptions are in en.toml and zh-CN.toml.
 """

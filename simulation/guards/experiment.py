@@ -1,4 +1,4 @@
-"""Runs dts without a guard and with it, each in a worker process. Internal."""
+"""Runs dts without a guard and with it, each in a worker process."""
 
 import math
 import pickle

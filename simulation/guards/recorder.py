@@ -1,4 +1,4 @@
-"""Selects the events of a run that explain a violation: the faults, and what happened to its tasks. Internal."""
+"""Selects the events of a run that explain a violation: the faults, and what happened to its tasks."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Removes a guard from a temporary copy of the code, so the code of dts needs no switch for it. Internal."""
+"""Removes a guard from a temporary copy of the code, so the code of dts needs no switch for it."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""Prints the list of guards, and what happens without one of them. Internal."""
+"""Prints the list of guards, and what happens without one of them."""
 
 from collections import Counter
 from collections.abc import Sequence

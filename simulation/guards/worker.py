@@ -1,4 +1,4 @@
-"""The worker of an experiment. It reads a Search, or a Recording to repeat, and writes a Recording. Internal."""
+"""The worker of an experiment. It reads a Search, or a Recording to repeat, and writes a Recording."""
 
 import pickle
 import sys

@@ -1,4 +1,4 @@
-"""Backend: where an agent keeps its lease and reads the results that its tasks need. Internal.
+"""Backend: where an agent keeps its lease and reads the results that its tasks need.
 
 The lease is a record that expires unless the agent renews it. It proves that the agent is alive.
 """

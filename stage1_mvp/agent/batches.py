@@ -1,6 +1,4 @@
 """Divides output and results into batches that arrive within the time limit of one request, even on a slow link.
-
-Internal.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""LiveTails: decides how much of the output beyond the head is sent while a task runs. Internal.
+"""LiveTails: decides how much of the output beyond the head is sent while a task runs.
 
 The head is the first half of a task's `output_limit`, and is sent completely. Later output is the tail, of which only
 the newest bytes are kept. A gap is output that was left out, because the task printed too fast.

@@ -1,4 +1,4 @@
-"""Readiness: checks that the agent can start tasks, and stores the reason in its lease if it can't. Internal.
+"""Readiness: checks that the agent can start tasks, and stores the reason in its lease if it can't.
 
 The lease is the agent's record in Redis, which schedulers read. A problem is a text that says why the agent can't start
 tasks. It is '' if there is none, and None while a check has no result yet.

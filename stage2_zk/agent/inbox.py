@@ -132,7 +132,7 @@ class AssignedAttempts:
 
         For example, the store grants an attempt, but its reply is lost, and a second request is refused. The agent
         drops the attempt, while the store may count it as RUNNING. Before stage 5 reports that it never started, it
-        calls this method, so that a late message can't start it after all. Internal.
+        calls this method, so that a late message can't start it after all.
         """
         with self._changed:
             unknown = []

@@ -1,4 +1,4 @@
-"""EpochConflictResolver: repairs or reports a store that would refuse every leader. Internal.
+"""EpochConflictResolver: repairs or reports a store that would refuse every leader.
 
 Each election gives the leader an epoch, a number that is larger than all before. The store (Redis) refuses writes with
 a smaller epoch than the largest it has seen. If Redis has seen epoch 57, and ZooKeeper loses its data and counts from 1

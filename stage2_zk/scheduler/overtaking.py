@@ -1,4 +1,4 @@
-"""Finds tasks further back in the ready queue that can start, while those at its front wait for full agents. Internal.
+"""Finds tasks further back in the ready queue that can start, while those at its front wait for full agents.
 
 For example, the first 5,000 tasks need the one machine with a GPU, and the next task can run anywhere. That task should
 overtake them, or all other machines would stay idle.

@@ -1,4 +1,4 @@
-"""Parking: moves tasks that no agent can take out of the ready queue, and back when they can start. Internal.
+"""Parking: moves tasks that no agent can take out of the ready queue, and back when they can start.
 
 A task that waits outside the ready queue is parked. Parked tasks with equal requirements, such as the label gpu=yes,
 share a wait queue, in the order of the ready queue. A wait queue is placeable if some agent meets its requirements,

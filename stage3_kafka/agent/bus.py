@@ -153,7 +153,7 @@ class BusReport:
         """The attempts whose start was sent, and whose result was not."""
         self._outage_tracker = check or SendCheck(SystemClock())
         self.on_results_sent: Callable[[Sequence[FinishedAttempt], int], None] = lambda *_: None
-        """Internal. Called with the results that were sent, and the number of the last update."""
+        """Called with the results that were sent, and the number of the last update."""
 
     @property
     def last_update_number(self) -> int:

@@ -1,4 +1,4 @@
-"""Resender: checks in the store that the results which were sent have arrived, and sends lost ones again. Internal.
+"""Resender: checks in the store that the results which were sent have arrived, and sends lost ones again.
 
 Results travel in numbered status updates, which a task-manager writes to the store (Redis) in order. A boot is one run
 of an agent, and each boot numbers its updates from 1.

@@ -1,4 +1,4 @@
-"""SendCheck: notices that an agent can't send over the bus, so that its lease can say so. Internal."""
+"""SendCheck: notices that an agent can't send over the bus, so that its lease can say so."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""SentResults: keeps sent results until they are stored, because the bus can lose them. Internal.
+"""SentResults: keeps sent results until they are stored, because the bus can lose them.
 
 They are kept in memory, to be sent again, and in spool files: files on disk that the agent reads after a crash.
 """

@@ -1,4 +1,4 @@
-"""How many messages a task-manager takes at once, and when it acknowledges them. Internal."""
+"""How many messages a task-manager takes at once, and when it acknowledges them."""
 
 from common.clock import Clock
 from common.process.failpoints import failpoint

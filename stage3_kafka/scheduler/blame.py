@@ -1,4 +1,4 @@
-"""BusDelayCheck: decides for all scans whether a missing report is the fault of the agent, or of the bus. Internal.
+"""BusDelayCheck: decides for all scans whether a missing report is the fault of the agent, or of the bus.
 
 It sends markers: numbered, empty test messages, through the same queue as the agent's reports. A marker that reaches
 the store has made a round trip, and proves that all earlier reports have arrived. A probe is one such test, of one or

@@ -79,7 +79,7 @@ class HeartbeatReader(Service):
         return self._age_of_latest(self._test_sender) < MAX_HEARTBEAT_AGE
 
     def agents_without_bus(self, agents: set[str]) -> set[str]:
-        """Return the agents that send their reports without the bus: none, unless a subclass knows some. Internal."""
+        """Return the agents that send their reports without the bus: none, unless a subclass knows some."""
         return set()
 
     def age(self, agent: str, boot_id: str) -> float:

@@ -1,4 +1,4 @@
-"""Simplifies the schemas of the OpenAPI document, so that code generators make working clients from them. Internal.
+"""Simplifies the schemas of the OpenAPI document, so that code generators make working clients from them.
 
 A client outlives the server that it was generated from. So it must read answers with new fields and values, and must
 send only the fields that its program has set.

@@ -1,4 +1,4 @@
-"""Recognizes host names of this machine. Processes that don't load Flask can import this module too. Internal."""
+"""Recognizes host names of this machine. Processes that don't load Flask can import this module too."""
 
 from dts_client.tls import is_loopback
 

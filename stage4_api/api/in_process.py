@@ -1,4 +1,4 @@
-"""Calls the routes of the API without a server, for commands that work directly on the store. Internal.
+"""Calls the routes of the API without a server, for commands that work directly on the store.
 
 Whoever can open the store has all rights, so no token is checked. The routes validate their input as usual.
 """

@@ -24,7 +24,7 @@ _LATE_OUTPUT_POLL_INTERVAL = 0.05
 def wait_for_task(
     context: Context, request: Request, task: TaskDocument, seconds: int, reread_task: Callable[[], TaskDocument]
 ) -> TaskDocument:
-    """Internal. Wait up to `seconds` until the task has ended or changed, and return the task."""
+    """Wait up to `seconds` until the task has ended or changed, and return the task."""
     deadline = context.clock.monotonic() + seconds
     while not _wait_is_over(request, task):
         waited = _wait_for_change(context, request, task, deadline)
@@ -40,7 +40,7 @@ def preferred_wait(request: Request) -> int:
 
 
 def wait_in_headers(headers: Headers) -> int:
-    """Return N of the header `Prefer: wait=N`, up to MAX_WAIT_SECONDS; 0 if it is missing or invalid. Internal."""
+    """Return N of the header `Prefer: wait=N`, up to MAX_WAIT_SECONDS; 0 if it is missing or invalid."""
     if "Prefer" not in headers:
         return 0
     header = ",".join(headers.getlist("Prefer"))

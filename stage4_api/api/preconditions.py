@@ -1,4 +1,4 @@
-"""The headers If-Match and If-None-Match: a route obeys them, or the request is refused. Internal.
+"""The headers If-Match and If-None-Match: a route obeys them, or the request is refused.
 
 With them, a client says "change this only if it is still the version that I have read", which it names by its ETag.
 

@@ -1,4 +1,4 @@
-"""Lets a service return the document of a task that it stores, which saves the handler a call. Internal."""
+"""Lets a service return the document of a task that it stores, which saves the handler a call."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -93,7 +93,7 @@ def chosen_project(parameters: MultiDict[str, str]) -> str:
 
 
 def project_of_request(request: flask.Request) -> str:
-    """Return the query parameter `project`, or '' without it. Internal.
+    """Return the query parameter `project`, or '' without it.
 
     Raises Problem if a request that changes something sends an empty `project`, which would mean all projects.
     """
@@ -168,7 +168,7 @@ def _parameters(model: type[BaseModel]) -> Mapping[str, bool]:
 
 
 def unknown_parameter(name: str, known: Iterable[str]) -> Problem:
-    """Return the problem for a query parameter that is not one of the `known`. Internal."""
+    """Return the problem for a query parameter that is not one of the `known`."""
     suggestion = ""
     if similar := get_close_matches(name, known, n=1):
         suggestion = phrase("filter.near", "; did you mean {}?", repr(similar[0]))
@@ -257,9 +257,9 @@ def _refuse_empty_unless_from_client(text: str) -> str:
 
 
 Condition = Annotated[str, AfterValidator(_refuse_empty)]
-"""Internal. A text that limits what a request changes. It is '' only if the request leaves it out."""
+"""A text that limits what a request changes. It is '' only if the request leaves it out."""
 ClientCondition = Annotated[str, AfterValidator(_refuse_empty_unless_from_client)]
-"""Internal. A Condition for which dts_client up to 0.21 sends '' if it is not given. Later ones check it themselves."""
+"""A Condition for which dts_client up to 0.21 sends '' if it is not given. Later ones check it themselves."""
 IN_DIGITS = BeforeValidator(_parse_digits)
 IN_CAPITALS = BeforeValidator(_to_capitals)
 """Statuses and types are stored in capitals."""

@@ -1,4 +1,4 @@
-"""Adds what stage 5 knows about failed and retried runs to answers. A learner can skip it. Internal.
+"""Adds what stage 5 knows about failed and retried runs to answers. A learner can skip it.
 
 A job is a stored definition of work, and a run is a task or workflow that was started from it. Its followers are the
 jobs that start when it ends. A retry check is the server's report on what a retry of a run would do.

@@ -19,7 +19,7 @@ def readyz(context: Context, _request: Request) -> Reply:
 
 
 def check_ready(context: Context) -> None:
-    """Raise Problem unless this process can serve requests now. Internal."""
+    """Raise Problem unless this process can serve requests now."""
     if context.leaving.is_set() or context.stopping.is_set():
         raise Problem(NOT_READY, "it is stopping")
     if why := context.ready():

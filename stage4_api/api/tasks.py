@@ -125,7 +125,7 @@ def list_tasks(context: Context, request: Request) -> Reply:
 
 
 def with_idempotency_key(submission: Submission, key: str) -> Submission:
-    """Return the submission with an Idempotency-Key as its requestId, unless it has an id of its own. Internal."""
+    """Return the submission with an Idempotency-Key as its requestId, unless it has an id of its own."""
     # The submission's own id takes priority, because some clients send a new key with each retry.
     if not key or submission.request_id or submission.task_id:
         return submission

@@ -1,4 +1,4 @@
-"""Internal. Who has a role in a project, for those who add and remove projects. All functions raise Unavailable."""
+"""Who has a role in a project, for those who add and remove projects. All functions raise Unavailable."""
 
 from typing import TYPE_CHECKING, NamedTuple
 

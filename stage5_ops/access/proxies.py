@@ -1,4 +1,4 @@
-"""Takes a client's address from X-Forwarded-For, if the request comes from a proxy in DTS_API_PROXIES. Internal."""
+"""Takes a client's address from X-Forwarded-For, if the request comes from a proxy in DTS_API_PROXIES."""
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The guards of stage 5 in the one admission (common.features.admission.admit). Internal.
+"""The guards of stage 5 in the one admission (common.features.admission.admit).
 
 All work passes the admission before it is stored or runs again; `work.way` says how it has arrived. The *start gate* is
 the later check, when an agent asks whether an attempt may start. *Trusted* means that an admin is behind it.

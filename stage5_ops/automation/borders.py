@@ -1,4 +1,4 @@
-"""The part of the admission that keeps work within its project, whoever asks for it. Internal.
+"""The part of the admission that keeps work within its project, whoever asks for it.
 
 Names are judged by their prefix alone, so no refusal shows what exists in another project. Secrets and bundles have
 their own checks, and common/store/scripts/stage5/borders.lua has those that must be atomic.

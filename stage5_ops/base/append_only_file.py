@@ -1,4 +1,4 @@
-"""Repairs the end of Valkey's append-only file, which is a series of commands in the Redis protocol. Internal.
+"""Repairs the end of Valkey's append-only file, which is a series of commands in the Redis protocol.
 
 Valkey's own repair cuts the file at the first error, wherever that is, and keeps no copy. An unfinished write at the
 end was never confirmed, so cutting it loses nothing. Damage further up needs a person's decision.

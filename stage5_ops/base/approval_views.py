@@ -1,4 +1,4 @@
-"""What commands and pages show of requests for approval, and of their decisions. Internal."""
+"""What commands and pages show of requests for approval, and of their decisions."""
 
 import json
 from collections.abc import Iterable, Mapping

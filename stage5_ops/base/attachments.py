@@ -1,4 +1,4 @@
-"""Internal. The response that downloads a user's file."""
+"""The response that downloads a user's file."""
 
 import re
 from collections.abc import Iterable

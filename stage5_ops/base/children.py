@@ -1,4 +1,4 @@
-"""Ties child processes to the life of their parent. Internal."""
+"""Ties child processes to the life of their parent."""
 
 import ctypes
 import logging

@@ -1,4 +1,4 @@
-"""The addresses of a cluster's members, and the URL of their store. Internal."""
+"""The addresses of a cluster's members, and the URL of their store."""
 
 import errno
 import re

@@ -1,4 +1,4 @@
-"""Asks the user before a command does something that can't be undone. Internal."""
+"""Asks the user before a command does something that can't be undone."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Reads the limits of the container or service around this process, from control groups of either version. Internal."""
+"""Reads the limits of the container or service around this process, from control groups of either version."""
 
 import math
 import os

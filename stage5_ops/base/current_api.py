@@ -1,4 +1,4 @@
-"""Gives the handlers of plug-ins the application that serves their request. Internal."""
+"""Gives the handlers of plug-ins the application that serves their request."""
 
 from typing import TYPE_CHECKING, cast
 

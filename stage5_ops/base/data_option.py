@@ -31,7 +31,7 @@ def directory_of_socket(redis_url: str | None) -> Path | None:
 
 
 def own_directory(path: Path | None = None) -> Path | None:
-    """Return this path, or else the default one, if it is a data directory of this user. Internal."""
+    """Return this path, or else the default one, if it is a data directory of this user."""
     # RuntimeError: the user has no home.
     with suppress(OSError, RuntimeError):
         path = path or default_path()

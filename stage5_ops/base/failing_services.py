@@ -1,4 +1,4 @@
-"""How a process reports its services that keep failing. stage5_ops.system.problems reads the reports. Internal.
+"""How a process reports its services that keep failing. stage5_ops.system.problems reads the reports.
 
 A joined agent sends its report with each renewal. Other processes put it into the registry, where it ends with them.
 """

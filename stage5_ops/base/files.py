@@ -1,4 +1,4 @@
-"""Where state is stored, and how a file is replaced so that a crash leaves its old or its new content. Internal."""
+"""Where state is stored, and how a file is replaced so that a crash leaves its old or its new content."""
 
 import os
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The gaps of a returned value: its parts that are masked, or that no task has returned. Internal.
+"""The gaps of a returned value: its parts that are masked, or that no task has returned.
 
 They are stored as JSON in the field `gaps` of a task's hash, beside the value.
 """

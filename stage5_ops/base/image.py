@@ -1,4 +1,4 @@
-"""What differs in the container image of dts: where the data is, and how people follow advice. Internal.
+"""What differs in the container image of dts: where the data is, and how people follow advice.
 
 There, people type commands and change the owners of folders on the container's host.
 """

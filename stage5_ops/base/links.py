@@ -1,4 +1,4 @@
-"""Lets a scheduler or task-manager that has lost a server leave its work to another one. Internal.
+"""Lets a scheduler or task-manager that has lost a server leave its work to another one.
 
 Nothing works without Redis. But joined agents need no Kafka, and other agents need only some of its brokers.
 So a process that has lost a broker goes on, unless another process of its role reaches everything.

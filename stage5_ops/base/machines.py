@@ -1,4 +1,4 @@
-"""Where a job or a schedule runs. Internal."""
+"""Where a job or a schedule runs."""
 
 from collections.abc import Mapping
 from typing import Any

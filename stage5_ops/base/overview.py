@@ -1,4 +1,4 @@
-"""What stage 5 adds to the overview of the system. Internal."""
+"""What stage 5 adds to the overview of the system."""
 
 from collections.abc import Callable
 from typing import TypedDict, cast

@@ -1,4 +1,4 @@
-"""A problem: a lasting condition that needs a person. stage5_ops.system.problems finds and reports them. Internal.
+"""A problem: a lasting condition that needs a person. stage5_ops.system.problems finds and reports them.
 
 `dts status` imports this, so it loads neither pydantic nor redis.
 """

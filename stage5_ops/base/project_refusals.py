@@ -1,4 +1,4 @@
-"""The refusals at the border of a project. Each names its rule and who can help, but nothing foreign. Internal."""
+"""The refusals at the border of a project. Each names its rule and who can help, but nothing foreign."""
 
 from common.domain.errors import NeedsAdmin, NeedsProject
 from common.domain.rights import Rights, Role

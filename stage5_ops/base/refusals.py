@@ -1,4 +1,4 @@
-"""Opens the API for a command, and turns its refusals into messages and exit codes. Internal."""
+"""Opens the API for a command, and turns its refusals into messages and exit codes."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""A run: a task or a workflow, perhaps of a job, perhaps archived. Internal.
+"""A run: a task or a workflow, perhaps of a job, perhaps archived.
 
 Quick commands import this, so it loads neither pydantic nor redis. stage5_ops.history.runs.reader reads runs.
 """

@@ -1,4 +1,4 @@
-"""Finds the ids of scheduled runs, like `hello.20261231T171000Z`, so that pages can show names instead. Internal."""
+"""Finds the ids of scheduled runs, like `hello.20261231T171000Z`, so that pages can show names instead."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Converts between a SQLite file and its URL. Internal."""
+"""Converts between a SQLite file and its URL."""
 
 from pathlib import Path
 from urllib.parse import unquote

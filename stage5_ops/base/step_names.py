@@ -1,4 +1,4 @@
-"""What pages call a step: its `name`, or else its key. Addresses and commands always have the key. Internal."""
+"""What pages call a step: its `name`, or else its key. Addresses and commands always have the key."""
 
 from common.domain.ids import name_of
 from common.features.queries.answers import TaskDocument

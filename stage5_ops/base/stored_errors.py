@@ -1,4 +1,4 @@
-"""Errors that are stored as plain text. The console gives them their ids back, to translate them. Internal."""
+"""Errors that are stored as plain text. The console gives them their ids back, to translate them."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Notifies systemd when a service is ready (sd_notify(3)), so that `systemctl restart` returns then. Internal.
+"""Notifies systemd when a service is ready (sd_notify(3)), so that `systemctl restart` returns then.
 
 Only the main process of a service may notify systemd. With `NotifyAccess=all`, tasks could do so, too, and stop their
 agent. But it is often a fork that becomes ready, so a thread of the main process passes the news on.

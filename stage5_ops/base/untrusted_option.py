@@ -1,4 +1,4 @@
-"""The option --untrusted of the commands that start or install an agent. Internal."""
+"""The option --untrusted of the commands that start or install an agent."""
 
 import click
 

@@ -1,4 +1,4 @@
-"""Work: defines when two runs do the same work. Internal."""
+"""Work: defines when two runs do the same work."""
 
 import re
 from collections.abc import Mapping

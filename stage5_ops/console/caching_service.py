@@ -190,7 +190,7 @@ class CachingService(ServiceProxy):
 
 
 def use_form_limit() -> None:
-    """Let the calls of this request wait for FORM_WITHIN seconds. Internal."""
+    """Let the calls of this request wait for FORM_WITHIN seconds."""
     g.is_form = True
 
 

@@ -1,4 +1,4 @@
-"""Finds the columns of a table that would say the same in each row. Internal."""
+"""Finds the columns of a table that would say the same in each row."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass

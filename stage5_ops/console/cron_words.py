@@ -1,4 +1,4 @@
-"""Cron expressions in words. Internal."""
+"""Cron expressions in words."""
 
 import re
 from collections.abc import Callable

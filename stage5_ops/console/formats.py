@@ -80,7 +80,7 @@ def format_relative_time(stamp: str | None, now: float, words: Catalogue) -> Mar
 
 
 def format_date_time(stamp: str) -> Markup | str:
-    """Format an ISO 8601 time with its date. The script shows it in the page's time zone. Internal."""
+    """Format an ISO 8601 time with its date. The script shows it in the page's time zone."""
     then = to_seconds_or_none(stamp)
     if then is None:
         return stamp
@@ -102,7 +102,7 @@ def format_weekday(timestamp: str, words: Catalogue) -> str:
 
 
 def format_run_ids(text: str) -> Markup:
-    """Return a text as HTML, with the name and time of each scheduled run in place of its id. Internal."""
+    """Return a text as HTML, with the name and time of each scheduled run in place of its id."""
     text = str(show_invisible(text))
     html = Markup()
     end = 0
@@ -133,28 +133,28 @@ def format_json(value: object) -> str:
 
 
 def format_output(value: object) -> object:
-    """Prepare each value that a template prints. Only messages of dts have `code`. Internal."""
+    """Prepare each value that a template prints. Only messages of dts have `code`."""
     if isinstance(value, Phrase) and ("`" in value or SCHEDULED_ID.search(value)):
         return format_code(value)
     return show_invisible(value)
 
 
 def format_code(text: str) -> Markup:
-    """Return a message as HTML, with its `commands` as code, and with links to the manual. Internal."""
+    """Return a message as HTML, with its `commands` as code, and with links to the manual."""
     parts = enumerate(_split_at_code(text))
     html = Markup().join(_as_code(part) if index % 2 else format_run_ids(part) for index, part in parts)
     return link_hints(html)
 
 
 def quote_code(text: str) -> str:
-    """Return a message with its `commands` in quotes, for a place without HTML, like a tooltip. Internal."""
+    """Return a message with its `commands` in quotes, for a place without HTML, like a tooltip."""
     if not isinstance(text, Phrase):
         return text
     return spell_hints(quote_commands(text))
 
 
 def quote_commands(text: str) -> str:
-    """Like `quote_code`, but hints to the manual stay, so that a later page can link them. Internal."""
+    """Like `quote_code`, but hints to the manual stay, so that a later page can link them."""
     if not isinstance(text, Phrase):
         return text
     parts = enumerate(_split_at_code(text))

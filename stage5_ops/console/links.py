@@ -1,4 +1,4 @@
-"""Turns the web addresses in a user's text into links. Internal."""
+"""Turns the web addresses in a user's text into links."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Renders the manual's Markdown for the console. Internal."""
+"""Renders the manual's Markdown for the console."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Messages name a page of the manual by the command that prints it. The console shows a link instead. Internal."""
+"""Messages name a page of the manual by the command that prints it. The console shows a link instead."""
 
 import re
 

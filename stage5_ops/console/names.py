@@ -1,4 +1,4 @@
-"""Replaces the internal names of people and processes by those that users know. Internal."""
+"""Replaces the internal names of people and processes by those that users know."""
 
 import re
 from collections.abc import Callable, Iterator

@@ -1,4 +1,4 @@
-"""Shows the settings of tasks and steps in read-only tables, with words instead of JSON. Internal."""
+"""Shows the settings of tasks and steps in read-only tables, with words instead of JSON."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any

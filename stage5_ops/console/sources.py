@@ -1,4 +1,4 @@
-"""Jobs and schedules that `dts apply` made have a `source`, and the console does not change them. Internal."""
+"""Jobs and schedules that `dts apply` made have a `source`, and the console does not change them."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Compares two texts for a page. Internal."""
+"""Compares two texts for a page."""
 
 from collections.abc import Iterator
 from difflib import unified_diff

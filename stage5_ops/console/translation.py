@@ -31,7 +31,7 @@ def translated(text: str, words: "Catalogue") -> str:
 
 
 def translated_error(error: str, words: "Catalogue") -> str:
-    """Like `translated`, for the error of a task. A plain one may be the task's own text, so it stays. Internal."""
+    """Like `translated`, for the error of a task. A plain one may be the task's own text, so it stays."""
     if error and not isinstance(error, Phrase):
         error = with_phrase_id(error)
     if isinstance(error, Phrase) and error.id == "nested.failed" and error.values:
@@ -43,7 +43,7 @@ def translated_error(error: str, words: "Catalogue") -> str:
 
 
 def in_language(text: str, language: str) -> str:
-    """Like `translated`, with the tag of a language. Internal."""
+    """Like `translated`, with the tag of a language."""
     messages = load_messages(language)
     if not isinstance(text, Phrase) or text.id not in messages:
         return text

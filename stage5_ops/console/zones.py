@@ -1,4 +1,4 @@
-"""Reads the times that people type, in the time zone that their form names. Internal."""
+"""Reads the times that people type, in the time zone that their form names."""
 
 from collections.abc import Mapping
 from datetime import datetime

@@ -92,7 +92,7 @@ def coerce(values: Any, model: type[BaseModel]) -> Any:
 
 
 def coerce_parameter(value: Any, parameter: Mapping[str, Any]) -> Any:
-    """Convert a value to the type of a job's parameter, which is given as it was written. Internal."""
+    """Convert a value to the type of a job's parameter, which is given as it was written."""
     plain = to_plain(value)
     if isinstance(plain, bool) and "type" not in parameter and "choices" not in parameter:
         # Its type may have been forgotten, and the text "false" is true for a Python function.

@@ -168,7 +168,7 @@ def error_message(detail: ErrorDetails) -> str:
 
 
 def limit_message(detail: ErrorDetails) -> str:
-    """Return the message for a value that is too large, small, long or short; '' for other errors. Internal."""
+    """Return the message for a value that is too large, small, long or short; '' for other errors."""
     kind = detail["type"]
     context = detail.get("ctx", {})
     if kind not in _BOUNDS and kind not in _LENGTHS:

@@ -1,4 +1,4 @@
-"""What the models of all documents share. Internal.
+"""What the models of all documents share.
 
 A step is a task in a workflow. A Spelling is the way to write something in dts, as an error message suggests it.
 """

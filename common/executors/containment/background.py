@@ -1,4 +1,4 @@
-"""Names the programs that a command has left running, without the helpers that tools leave on purpose. Internal."""
+"""Names the programs that a command has left running, without the helpers that tools leave on purpose."""
 
 import re
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Finds the processes that have left the control group of their attempt, as those of `podman run` do. Internal.
+"""Finds the processes that have left the control group of their attempt, as those of `podman run` do.
 
 An escaped process still descends from the attempt's main process, or from an orphan that the fence has adopted. So if
 the main process has ended and the fence has no new child, nothing has escaped. Most attempts need only that check.

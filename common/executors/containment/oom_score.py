@@ -1,4 +1,4 @@
-"""Makes the kernel kill tasks before the processes of dts when memory runs out. Internal.
+"""Makes the kernel kill tasks before the processes of dts when memory runs out.
 
 A process inherits its oom_score_adj (proc(5)), and raising it needs no privileges. The agent raises it after the start:
 doing so between fork and exec would need a slow fork, and raising its own would make the agent the victim.

@@ -1,4 +1,4 @@
-"""Tags the processes of an attempt with a number that all their descendants inherit. Internal.
+"""Tags the processes of an attempt with a number that all their descendants inherit.
 
 The number is the timer slack (prctl(2)), by which the kernel may delay a wake-up. It is normally 50 µs, and a tag adds
 up to 10 µs. Unlike a variable, it survives `env -i`, `sudo` and the start of a container. Unlike a resource limit, it

@@ -1,4 +1,4 @@
-"""Terminator: ends all processes in a process group, and returns proof that they have ended. Internal."""
+"""Terminator: ends all processes in a process group, and returns proof that they have ended."""
 
 import signal
 import time

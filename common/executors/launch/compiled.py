@@ -47,7 +47,7 @@ def compile_and_load() -> ctypes.CDLL:
 
 
 def load_compiled() -> ctypes.CDLL:
-    """Load the compiled file. Raises NotCompiled if it is missing or unusable. Internal."""
+    """Load the compiled file. Raises NotCompiled if it is missing or unusable."""
     file = compiled_file()
     try:
         _loaded[:] = [_load(file)]

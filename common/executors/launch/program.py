@@ -1,4 +1,4 @@
-"""A program before and after its start. Internal."""
+"""A program before and after its start."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

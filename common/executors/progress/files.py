@@ -1,4 +1,4 @@
-"""ProgressFiles: the files $TASK_PROGRESS of an agent's attempts. Internal.
+"""ProgressFiles: the files $TASK_PROGRESS of an agent's attempts.
 
 An executor calls `open` before its command, and `close` after it. The reporter calls `poll` in between, and `finish`
 for the result. The file exists only if there is a value, so most attempts cause no read and no write.

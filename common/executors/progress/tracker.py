@@ -1,4 +1,4 @@
-"""ProgressTracker: turns the values of one attempt into updates, with an estimate of the time left. Internal."""
+"""ProgressTracker: turns the values of one attempt into updates, with an estimate of the time left."""
 
 import math
 from dataclasses import replace

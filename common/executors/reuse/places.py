@@ -1,4 +1,4 @@
-"""WorkerPlaces: the directories of a worker. Their paths never change, because modules keep them. Internal."""
+"""WorkerPlaces: the directories of a worker. Their paths never change, because modules keep them."""
 
 import os
 import tempfile

@@ -1,4 +1,4 @@
-"""WorkerPool: keeps idle workers, limits their number, and ends those that are idle for too long. Internal."""
+"""WorkerPool: keeps idle workers, limits their number, and ends those that are idle for too long."""
 
 import threading
 import time

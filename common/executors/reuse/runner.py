@@ -1,4 +1,4 @@
-"""WorkerRunner: runs a call in an idle worker, or in a new one. Internal.
+"""WorkerRunner: runs a call in an idle worker, or in a new one.
 
 A call ends with the worker's answer only if the worker is then the only process in its group. In all other cases
 the worker is treated as the process of this one attempt, by the code that ends all other processes (process.py).

@@ -1,4 +1,4 @@
-"""WorkerStarter: starts a worker for a task, and decides which tasks can share one. Internal."""
+"""WorkerStarter: starts a worker for a task, and decides which tasks can share one."""
 
 import os
 import secrets

@@ -1,4 +1,4 @@
-"""Worker: the agent's handle of one worker process. Internal; warm/worker.py describes the messages."""
+"""Worker: the agent's handle of one worker process. warm/worker.py describes the messages."""
 
 import contextlib
 import fcntl

@@ -1,4 +1,4 @@
-"""Makes the records of `logging` reach the log of their call, without importing that module. Internal."""
+"""Makes the records of `logging` reach the log of their call, without importing that module."""
 
 # ruff: noqa: SLF001, TID252
 

@@ -1,4 +1,4 @@
-"""The constants that the agent shares with the programs of its warm interpreters. Internal."""
+"""The constants that the agent shares with the programs of its warm interpreters."""
 
 ROOM = "DTS_ROOM"
 """A long variable in the first environment of an interpreter. In a call's process, the task's mark replaces it."""

@@ -1,4 +1,4 @@
-"""Turns SIGTERM into an exception in the function of a call, so that its `finally` blocks run. Internal."""
+"""Turns SIGTERM into an exception in the function of a call, so that its `finally` blocks run."""
 
 # ruff: noqa: TID252
 

@@ -1,4 +1,4 @@
-"""The program of a worker, which runs one call after another for tasks with `reuse`. Internal.
+"""The program of a worker, which runs one call after another for tasks with `reuse`.
 
 An agent runs `python start.py worker CONTROL`. CONTROL is a socket, on which the agent sends messages: four bytes with
 the length, then a value in the format of `marshal`. The first has the settings, and each other one a call. The worker

@@ -1,4 +1,4 @@
-"""What a worker checks around each call: its code, its memory, and what the function has left behind. Internal."""
+"""What a worker checks around each call: its code, its memory, and what the function has left behind."""
 
 # ruff: noqa: PTH116, PTH120, PTH208, SLF001, TID252
 

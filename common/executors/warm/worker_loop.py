@@ -1,4 +1,4 @@
-"""The event loop that the calls of a worker share, so that they can keep async connections. Internal."""
+"""The event loop that the calls of a worker share, so that they can keep async connections."""
 
 # ruff: noqa: TID252
 

@@ -1,4 +1,4 @@
-"""What a worker sets up for each call: its variables, its signal handlers, its output and its mark. Internal."""
+"""What a worker sets up for each call: its variables, its signal handlers, its output and its mark."""
 
 # ruff: noqa: TID252
 

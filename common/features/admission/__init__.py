@@ -1,1 +1,1 @@
-"""The checks that all work passes before it is stored. Internal."""
+"""The checks that all work passes before it is stored."""

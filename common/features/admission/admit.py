@@ -1,4 +1,4 @@
-"""The one admission: all work passes `admit` before it is stored, whichever way it came. Internal.
+"""The one admission: all work passes `admit` before it is stored, whichever way it came.
 
 What must be atomic is checked by the scripts that store the work: the limit of waiting tasks, and approvals.
 """

@@ -1,4 +1,4 @@
-"""The one list of checks for valid tasks. Workflows, schedules and jobs add theirs in their `mistakes.py`. Internal.
+"""The one list of checks for valid tasks. Workflows, schedules and jobs add theirs in their `mistakes.py`.
 
 Every entry point shows these mistakes as warnings. Older versions accepted such input, so `admit` refuses very little.
 """

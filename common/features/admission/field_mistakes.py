@@ -1,4 +1,4 @@
-"""Finds fields of tasks and steps that do nothing, or not what their names say. Internal."""
+"""Finds fields of tasks and steps that do nothing, or not what their names say."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Finds the parts of `http` that would not be sent as their author meant them. Internal."""
+"""Finds the parts of `http` that would not be sent as their author meant them."""
 
 import re
 from collections.abc import Collection, Iterator

@@ -1,4 +1,4 @@
-"""Finds the numbers in the JSON of a call that are not sent as written, like +4912345 or 1.10. Internal.
+"""Finds the numbers in the JSON of a call that are not sent as written, like +4912345 or 1.10.
 
 It needs a definition as it was read from its file, because a model has only the numbers.
 """

@@ -1,4 +1,4 @@
-"""Finds the mistakes of a command that is a list, and so runs without a shell. Messages never quote it. Internal."""
+"""Finds the mistakes of a command that is a list, and so runs without a shell. Messages never quote it."""
 
 import re
 from collections.abc import Iterator, Sequence

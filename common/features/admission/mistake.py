@@ -1,4 +1,4 @@
-"""Mistake: what a check has found in one field. Internal."""
+"""Mistake: what a check has found in one field."""
 
 import re
 from collections.abc import Iterator, Mapping

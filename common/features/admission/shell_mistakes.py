@@ -1,4 +1,4 @@
-"""Finds what a shell would not do as written, and what only a shell would do. Internal.
+"""Finds what a shell would not do as written, and what only a shell would do.
 
 Messages never quote a command or a variable's value, because it may contain a password.
 """

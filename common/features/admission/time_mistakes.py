@@ -1,4 +1,4 @@
-"""Finds tasks that contradict their time limit or their start deadline. Internal."""
+"""Finds tasks that contradict their time limit or their start deadline."""
 
 import math
 import shlex

@@ -1,4 +1,4 @@
-"""Finds the variables of dts and bash that a script reads, but will not have. Internal."""
+"""Finds the variables of dts and bash that a script reads, but will not have."""
 
 import re
 from collections.abc import Collection, Iterator

@@ -1,4 +1,4 @@
-"""The table of a task's environment variables, and when each is set. The reference is made from it. Internal."""
+"""The table of a task's environment variables, and when each is set. The reference is made from it."""
 
 from dataclasses import dataclass
 from enum import Enum

@@ -1,4 +1,4 @@
-"""Work: what common.features.admission.admit decides on. Internal."""
+"""Work: what common.features.admission.admit decides on."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -43,7 +43,7 @@ class AuditEntry:
 
 
 class AuditDocument(TypedDict):
-    """An entry as the operations return it. Internal."""
+    """An entry as the operations return it."""
 
     entryId: str
     at: str

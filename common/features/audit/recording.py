@@ -73,7 +73,7 @@ class AuditRecorder:
         if_unanswered: Callable[[], Sequence[AuditEntry]] = tuple,
         for_new_work: Mapping[str, AuditEntry] | None = None,
     ) -> T:
-        """Make a change, record it, and return its result. Raises the errors of `change`. Internal.
+        """Make a change, record it, and return its result. Raises the errors of `change`.
 
         If the change creates tasks or a workflow, pass `for_new_work`. It maps their ids, or ALL_NEW_WORK, to entries.
         The script that creates them appends the new ids, and stores these entries in the same step.

@@ -1,4 +1,4 @@
-"""Trims the audit log by time and size. Internal."""
+"""Trims the audit log by time and size."""
 
 from common.store.clock import ClockOperations
 from common.transports.redis.client import redis_errors

@@ -1,4 +1,4 @@
-"""The field that notifications add to a task. Internal."""
+"""The field that notifications add to a task."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any

@@ -1,4 +1,4 @@
-"""Anyone with the URL of a chat can post to it, so viewers see only the scheme and host of receivers. Internal."""
+"""Anyone with the URL of a chat can post to it, so viewers see only the scheme and host of receivers."""
 
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Reads the whole results of the tasks that a task needs, for its agent. Internal."""
+"""Reads the whole results of the tasks that a task needs, for its agent."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace

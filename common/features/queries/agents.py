@@ -1,4 +1,4 @@
-"""Reads what the store knows about agents and schedulers. Internal."""
+"""Reads what the store knows about agents and schedulers."""
 
 import json
 from collections import defaultdict
@@ -42,7 +42,7 @@ class AgentReader(BaseReader):
         return bool(current if held else fenced)
 
     def epoch_conflict(self, epoch: int) -> EpochConflict | None:
-        """Return the conflict if the store refuses the current leader, which has this epoch. Internal."""
+        """Return the conflict if the store refuses the current leader, which has this epoch."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.get(self.keys.epoch)
             pipe.get(self.keys.current_epoch)
@@ -113,7 +113,7 @@ class AgentReader(BaseReader):
             return [set(map(str, ids)) for ids in pipe.execute()]
 
     def assigned_at(self, agent_ids: Sequence[str]) -> list[dict[str, float]]:
-        """Like `in_flight_ids`, with the time of each assignment (ms), which differs for each attempt. Internal."""
+        """Like `in_flight_ids`, with the time of each assignment (ms), which differs for each attempt."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for agent_id in agent_ids:
                 pipe.zrange(self.keys.in_flight_tasks(agent_id), 0, -1, withscores=True)

@@ -1,4 +1,4 @@
-"""The JSON that the operations on tasks return. Internal."""
+"""The JSON that the operations on tasks return."""
 
 from typing import Annotated, Any, NotRequired, TypedDict, final
 

@@ -1,4 +1,4 @@
-"""EpochConflict: why the store refuses the current leader, and what helps. Internal."""
+"""EpochConflict: why the store refuses the current leader, and what helps."""
 
 from dataclasses import dataclass
 

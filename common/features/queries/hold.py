@@ -1,4 +1,4 @@
-"""The hold: a system that was restored from a backup starts nothing until an operator resumes it. Internal.
+"""The hold: a system that was restored from a backup starts nothing until an operator resumes it.
 
 The scripts that start something check the key `restore:hold`. stage5_ops/hosting/backup sets and removes it.
 """

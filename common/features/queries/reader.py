@@ -57,11 +57,11 @@ class TaskReader(WaitingReader):
         return Page([task for task in tasks if matches_query(query, task)], found.next_cursor)
 
     def summaries(self, task_ids: Sequence[str]) -> list[Task]:
-        """Return the given tasks, shortened as by `find`. Missing and invalid tasks are left out. Internal."""
+        """Return the given tasks, shortened as by `find`. Missing and invalid tasks are left out."""
         return decode_valid_tasks(self._read_summaries(task_ids)) if task_ids else []
 
     def returned_texts(self, task_ids: Sequence[str]) -> list[str]:
-        """Return at least the beginning of the JSON that each task returned, or ''. Internal."""
+        """Return at least the beginning of the JSON that each task returned, or ''."""
         return [
             fields.get("returned", "") if isinstance(fields, dict) else "" for fields in self._read_summaries(task_ids)
         ]
@@ -86,7 +86,7 @@ class TaskReader(WaitingReader):
         return [decode_progress(task_id, *values) for task_id, values in zip(task_ids, found, strict=True)]
 
     def run_scope(self, projects: Projects) -> RunScope | None:
-        """Return what selects the runs of some projects of stage 5. Unknown projects have none. Internal."""
+        """Return what selects the runs of some projects of stage 5. Unknown projects have none."""
         if projects is None:
             return None
         known = read_projects(self._redis, self.keys)
@@ -94,7 +94,7 @@ class TaskReader(WaitingReader):
         return RunScope({name: since[name] for name in projects if name in since})
 
     def scoped(self, query: Query, projects: Projects) -> Query:
-        """Return a query with which `find` and `count` keep to some projects. Internal."""
+        """Return a query with which `find` and `count` keep to some projects."""
         return query if projects is None else with_scope(query, self.run_scope(projects))
 
     def counts(self, projects: Projects = None) -> dict[Status, int]:
@@ -167,7 +167,7 @@ class TaskReader(WaitingReader):
         return [task for task in running if overdue_at(task, margin) < now], len(ids)
 
     def running_since(self, before: float) -> list[tuple[str, float]]:
-        """Return the id and start (ms) of each RUNNING task that started before this time, in seconds. Internal."""
+        """Return the id and start (ms) of each RUNNING task that started before this time, in seconds."""
         with redis_errors():
             found: Any = self._redis.zrangebyscore(self.keys.index(Status.RUNNING), 0, 1000 * before, withscores=True)
         return scored_members(found)
@@ -196,7 +196,7 @@ class TaskReader(WaitingReader):
 
 
 def overdue_at(task: Task, margin: float) -> float:
-    """Return when a running task exceeds its time limit by `margin` seconds, and nobody waits for it. Internal."""
+    """Return when a running task exceeds its time limit by `margin` seconds, and nobody waits for it."""
     limit = seconds_or_never(task.started_at) + task.spec.timeout + margin
     return max(limit, seconds_or_never(task.wait_until)) if task.wait_until else limit
 

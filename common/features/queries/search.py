@@ -201,7 +201,7 @@ class TaskFinder:
 
 
 class WorkflowFinder(TaskFinder):
-    """Reads the index of workflows in the same way. Its queries have no filters. Internal."""
+    """Reads the index of workflows in the same way. Its queries have no filters."""
 
     def _sources(self, query: Query) -> list[str]:
         return [self._keys.workflows]

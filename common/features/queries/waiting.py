@@ -31,7 +31,7 @@ SEEN_WITHIN = 25
 
 
 class WaitQueue(NamedTuple):
-    """The parked tasks that wait for the same agents. Internal."""
+    """The parked tasks that wait for the same agents."""
 
     name: str
     size: int
@@ -56,7 +56,7 @@ class WaitingReader(AgentReader):
         self._by_project = ProjectIndexes(redis, self.keys)
 
     def ready_ids(self, project: str) -> list[str]:
-        """Return the ids of all ready tasks of a project in the order of the queue. Internal."""
+        """Return the ids of all ready tasks of a project in the order of the queue."""
         first = "0"
         last = "+inf"
         with redis_errors():
@@ -97,7 +97,7 @@ class WaitingReader(AgentReader):
         return max(0.0, float(seconds + micros / 1_000_000 - since))
 
     def wait_queues(self, after: str = "", limit: int = 1000) -> list[WaitQueue]:
-        """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`. Internal."""
+        """Return up to `limit` lines of tasks that wait for an agent, whose names come after `after`."""
         rows = self._scripts.call(
             "lines", "", [self.keys.agent_wait_queues, self.keys.task_prefix], [after, limit, *PLACEMENT_FIELDS]
         )
@@ -114,7 +114,7 @@ class WaitingReader(AgentReader):
             after = lines[-1].name
 
     def parked_with(self, task_id: str, limit: int) -> list[str]:
-        """Return this id, and those of up to `limit` tasks that are parked for the same agents. Internal."""
+        """Return this id, and those of up to `limit` tasks that are parked for the same agents."""
         with redis_errors():
             line = str(self._redis.hget(self.keys.task(task_id), "parkedIn"))
             others = self._redis.zrange(self.keys.parked(line), 0, limit - 1) if line.startswith("agents:") else []
@@ -218,7 +218,7 @@ class WaitingReader(AgentReader):
         return Phrase(reason.get("waiting", ""), "", *decode_phrases(reason.get("waitingIds")))
 
     def running_quota(self, project: str) -> str:
-        """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''. Internal."""
+        """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''."""
         most = self._stage5_scripts.call("at_quota", "", [], [project])
         english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
         return phrase("quota.running", english, project, most) if most else ""

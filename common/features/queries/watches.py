@@ -1,4 +1,4 @@
-"""Watches: a process asks for a hint when a task ends or changes, so that it need not poll often. Internal.
+"""Watches: a process asks for a hint when a task ends or changes, so that it need not poll often.
 
 As in ZooKeeper, a watch fires once. A hint can be lost, so a caller that waits for one must also poll.
 """
@@ -44,7 +44,7 @@ class WatchOperations(TaskReader):
         return list(found[1]) if found else []
 
     def note_reader(self, task_id: str) -> None:
-        """Internal. Ask the task's agent of stage 5 to send output at once for a while."""
+        """Ask the task's agent of stage 5 to send output at once for a while."""
         keys = self.keys
         used = [keys.task(task_id), keys.agent(""), keys.joined("leases"), keys.joined("wakeups")]
         used += [keys.printing_agents, keys.watched_agents]

@@ -9,10 +9,10 @@ class TaskWriter(SubmitOperations, TaskReader):
 
     @property
     def notify_secrets(self) -> tuple[str, ...]:
-        """The names of the secrets in DTS_NOTIFY_URL. Internal."""
+        """The names of the secrets in DTS_NOTIFY_URL."""
         return self._limits.notify_secrets
 
     @property
     def signs_webhooks(self) -> bool:
-        """Whether DTS_NOTIFY_SECRET is set. Internal."""
+        """Whether DTS_NOTIFY_SECRET is set."""
         return self._limits.signs_webhooks

@@ -1,4 +1,4 @@
-"""Passes schedules and their runs through the admission (common.features.admission.admit). Internal."""
+"""Passes schedules and their runs through the admission (common.features.admission.admit)."""
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission

@@ -1,4 +1,4 @@
-"""The JSON that the operations on schedules return. Internal."""
+"""The JSON that the operations on schedules return."""
 
 from typing import Any, TypedDict
 

@@ -1,4 +1,4 @@
-"""Reports the defaults that a new definition gets, and warns if its other parts contradict them. Internal.
+"""Reports the defaults that a new definition gets, and warns if its other parts contradict them.
 
 These functions need the definition as it was written, because `timezone: UTC` and `timeout: 1h` are not stored.
 """

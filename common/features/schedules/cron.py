@@ -77,7 +77,7 @@ class Cron:
 
     @cached_property
     def daily(self) -> "Cron":
-        """Internal: the expression with the same times on every day."""
+        """The expression with the same times on every day."""
         return Cron(self._time_fields, self._zone)
 
     def times(self, after: int) -> Iterator[int]:

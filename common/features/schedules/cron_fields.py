@@ -1,4 +1,4 @@
-"""Checks the five fields of a cron expression. Errors say what to write instead. Internal."""
+"""Checks the five fields of a cron expression. Errors say what to write instead."""
 
 import re
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Warns of a cron expression that restricts both day fields, and so runs on the days of either. Internal."""
+"""Warns of a cron expression that restricts both day fields, and so runs on the days of either."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -24,10 +24,10 @@ class ScheduleState:
     next: int | None
     waiting: Sequence[PendingRun] = ()
     pauses: Sequence[tuple[float, float]] = field(default=(), kw_only=True)
-    """The start and end of each pause of its job, in stage 5. Internal."""
+    """The start and end of each pause of its job, in stage 5."""
 
     def is_paused(self, time: int) -> bool:
-        """Return whether a time falls into one of `pauses`. Internal."""
+        """Return whether a time falls into one of `pauses`."""
         return any(start <= time < end for start, end in self.pauses)
 
 
@@ -97,7 +97,7 @@ def initial_decision(schedule: Schedule, schedule_id: str, now: float) -> Decisi
 
 
 def decided_until(schedule: Schedule, schedule_id: str, since: int) -> Decision:
-    """Return the decision that only waits for the first time after `since`. Internal."""
+    """Return the decision that only waits for the first time after `since`."""
     following = schedule.timing.next(since)
     looks_at = None if following is None else following + _spread(schedule, schedule_id, following)
     return Decision(since, following, looks_at)
@@ -148,7 +148,7 @@ def _runs_to_catch_up(schedule: Schedule, passed: Sequence[int], now: float) -> 
 
 
 def given_up_runs(schedule: Schedule, state: ScheduleState, now: float) -> list[PendingRun]:
-    """Return the waiting runs whose startWithin has passed. Internal."""
+    """Return the waiting runs whose startWithin has passed."""
     return [turn for turn in state.waiting if not turn.how and _too_late(schedule, turn.time, now)]
 
 

@@ -1,4 +1,4 @@
-"""What a schedule keeps of the stored one that it replaces. Internal."""
+"""What a schedule keeps of the stored one that it replaces."""
 
 from contextlib import suppress
 

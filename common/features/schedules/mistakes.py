@@ -1,4 +1,4 @@
-"""Finds fields of schedules that do nothing, or give other times than were meant. Internal."""
+"""Finds fields of schedules that do nothing, or give other times than were meant."""
 
 import re
 from collections.abc import Iterator

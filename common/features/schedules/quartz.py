@@ -1,4 +1,4 @@
-"""Converts the cron expressions of Quartz, XXL-JOB and Spring, which begin with seconds. Internal."""
+"""Converts the cron expressions of Quartz, XXL-JOB and Spring, which begin with seconds."""
 
 import re
 

@@ -136,7 +136,7 @@ class Schedule(Timetable):
         return fields
 
     def as_request(self) -> dict[str, Any]:
-        """Return the `document`, with the defaults that have a meaning if they are written. Internal."""
+        """Return the `document`, with the defaults that have a meaning if they are written."""
         paused = {"paused": self.paused} if "paused" in self.model_fields_set else {}
         return with_given_timeouts(self.document(), self.task, self.workflow) | self.given_zone() | paused
 
@@ -164,7 +164,7 @@ def check_id(schedule_id: str) -> str:
 
 
 def with_given_timeouts(document: dict[str, Any], task: TaskSpec | None, workflow: Workflow | None) -> dict[str, Any]:
-    """Add each `timeout` that was written as the default to the document of a job or schedule. Internal.
+    """Add each `timeout` that was written as the default to the document of a job or schedule.
 
     A written one gets no warning about `lateAfter`.
     """

@@ -1,4 +1,4 @@
-"""What schedules ask of stage 5: jobs and calendars. A learner can skip it. Internal."""
+"""What schedules ask of stage 5: jobs and calendars. A learner can skip it."""
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache

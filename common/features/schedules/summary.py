@@ -1,4 +1,4 @@
-"""Summarizes the document of a schedule or job. It needs no models, so commands start quickly. Internal."""
+"""Summarizes the document of a schedule or job. It needs no models, so commands start quickly."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""The fields of a schedule that say when it runs, and its policies for late and overlapping runs. Internal."""
+"""The fields of a schedule that say when it runs, and its policies for late and overlapping runs."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -233,7 +233,7 @@ class Timetable(BaseModel):
         )
 
     def given_zone(self) -> dict[str, str]:
-        """Return that field if it was given, even as the default, which then gets no warning. Internal."""
+        """Return that field if it was given, even as the default, which then gets no warning."""
         return {"timezone": self.timezone} if "timezone" in self.model_fields_set else {}
 
     def loaded(self, calendars: Callable[[str], WorkingDays]) -> Self:

@@ -1,4 +1,4 @@
-"""Warns of the runs that continue or are dropped when a schedule is paused or deleted, or a job deleted. Internal."""
+"""Warns of the runs that continue or are dropped when a schedule is paused or deleted, or a job deleted."""
 
 from collections.abc import Mapping, Sequence
 from textwrap import wrap

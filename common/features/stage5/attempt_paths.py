@@ -1,4 +1,4 @@
-"""AttemptPaths: the files that an agent has prepared for an attempt. Internal."""
+"""AttemptPaths: the files that an agent has prepared for an attempt."""
 
 from dataclasses import dataclass, replace
 

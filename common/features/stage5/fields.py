@@ -1,4 +1,4 @@
-"""The fields that stage 5 adds to a task, and the types of `job` and `params`. Internal."""
+"""The fields that stage 5 adds to a task, and the types of `job` and `params`."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, Literal

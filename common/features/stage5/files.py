@@ -1,4 +1,4 @@
-"""The field `files`, and which files a task inherits. Internal.
+"""The field `files`, and which files a task inherits.
 
 People write paths there. The client uploads those files as a bundle, and sends the bundle's id in their place. The id
 is a hash of the files, so whatever covers a definition (a digest, a revision, an approval) also covers its code.

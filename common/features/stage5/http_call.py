@@ -1,4 +1,4 @@
-"""The field `http` of a task: a call of a URL instead of a command. Internal.
+"""The field `http` of a task: a call of a URL instead of a command.
 
 Such a task has the type SHELL and an empty `content`. Servers never put values into the call. Its process takes
 `$NAME` from its variables, and `{from: NAME}` from the task's `kwargs`, which have all parameters as JSON.

@@ -1,4 +1,4 @@
-"""Durations without the times in which a workflow only waited for a person. Internal.
+"""Durations without the times in which a workflow only waited for a person.
 
 common/store/scripts/stage5/manual_waits.lua records those times. This module loads neither pydantic nor redis.
 """

@@ -1,4 +1,4 @@
-"""How often agents send output. A large fleet sends it at once only while somebody reads it. Internal."""
+"""How often agents send output. A large fleet sends it at once only while somebody reads it."""
 
 SMALL_FLEET = 20
 """Up to so many joined agents send all output at once, and so do as many direct agents that have output."""

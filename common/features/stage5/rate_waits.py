@@ -1,4 +1,4 @@
-"""Reads which rate a task waits for, and about how long. Internal."""
+"""Reads which rate a task waits for, and about how long."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The warnings of a run: what it lost although it succeeded. Internal.
+"""The warnings of a run: what it lost although it succeeded.
 
 They are in the field `warnings` of a task's or workflow's hash, one JSON object on each line. An executor adds one with
 `result.warn(kind, message)`; a new kind needs no other change.

@@ -1,4 +1,4 @@
-"""Reads the header in which a Python script names its dependencies (PEP 723). Internal."""
+"""Reads the header in which a Python script names its dependencies (PEP 723)."""
 
 import tomllib
 from dataclasses import dataclass

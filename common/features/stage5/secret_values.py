@@ -1,4 +1,4 @@
-"""SecretValues: the values of a task's secrets, on their way from the start gate to the task. Internal."""
+"""SecretValues: the values of a task's secrets, on their way from the start gate to the task."""
 
 from collections.abc import Iterator, Mapping
 from typing import NoReturn, Self

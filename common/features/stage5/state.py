@@ -1,4 +1,4 @@
-"""What stage 5 adds to the state of a task. Internal."""
+"""What stage 5 adds to the state of a task."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -28,26 +28,26 @@ class Stage5State:
     secret_values: SecretValues = field(default=NO_SECRETS, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
     run_variables: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
-    """Internal. TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
+    """TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
     granted_needs: GrantedNeeds | None = field(default=None, repr=False, compare=False)
-    """Internal. Only joined agents get this, with the permission to start, and only if the results are small."""
+    """Only joined agents get this, with the permission to start, and only if the results are small."""
     paths: AttemptPaths = field(default=NO_PATHS, compare=False, repr=False)
-    """Internal. Only its agent sets them, for a task with `sandbox`."""
+    """Only its agent sets them, for a task with `sandbox`."""
     family: Family = field(default=NO_FAMILY, compare=False, repr=False)
-    """Internal. The task that has submitted it, and what it has submitted."""
+    """The task that has submitted it, and what it has submitted."""
     trust: Trust = field(default=UNTRUSTED, compare=False)
-    """What the server has decided about it. Internal."""
+    """What the server has decided about it."""
     child_revisions: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
-    """Internal. For a step that starts child runs: the revision of each job that they use."""
+    """For a step that starts child runs: the revision of each job that they use."""
 
     @property
     def guest(self) -> str:
-        """Internal. Its project, if this attempt runs on a machine of another project; otherwise ''."""
+        """Its project, if this attempt runs on a machine of another project; otherwise ''."""
         return self.project if self.trust.guest else ""
 
     @property
     def is_of_job(self) -> bool:
-        """Internal. For agents, which don't get `job`: whether its run has a name like payout#4."""
+        """For agents, which don't get `job`: whether its run has a name like payout#4."""
         return "#" in self.run_variables.get("TASK_RUN", "")
 
     @property

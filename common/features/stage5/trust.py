@@ -1,4 +1,4 @@
-"""Whether an admin has authorized a task, and which results of other tasks it gets (docs/security.md). Internal."""
+"""Whether an admin has authorized a task, and which results of other tasks it gets (docs/security.md)."""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence

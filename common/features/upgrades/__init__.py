@@ -1,1 +1,1 @@
-"""Lets processes of different versions work together. Internal."""
+"""Lets processes of different versions work together."""

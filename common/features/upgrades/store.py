@@ -1,4 +1,4 @@
-"""Tracks features that all schedulers and task-managers must have, because each runs its own scripts. Internal."""
+"""Tracks features that all schedulers and task-managers must have, because each runs its own scripts."""
 
 import json
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Passes workflows through the admission (common.features.admission.admit). Internal."""
+"""Passes workflows through the admission (common.features.admission.admit)."""
 
 from typing import TYPE_CHECKING, TypeVar, cast
 

@@ -1,4 +1,4 @@
-"""The JSON that the operations on workflows return. Rare fields are left out while they are empty. Internal."""
+"""The JSON that the operations on workflows return. Rare fields are left out while they are empty."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, NotRequired, TypedDict, final

@@ -1,4 +1,4 @@
-"""Checks the arguments of CALL tasks in the models that programs pass to the client. Internal."""
+"""Checks the arguments of CALL tasks in the models that programs pass to the client."""
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING

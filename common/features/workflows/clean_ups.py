@@ -1,4 +1,4 @@
-"""Clean-ups that name their set-up: steps with `when: always` and `undoes`. Internal.
+"""Clean-ups that name their set-up: steps with `when: always` and `undoes`.
 
 stage5/set_ups.lua decides whether a retry repeats the set-up.
 """

@@ -102,7 +102,7 @@ def skip_reason(ends: Collection[How]) -> How:
 
 
 def without_items(tasks: Sequence[WorkflowTaskState]) -> list[WorkflowTaskState]:
-    """Leave out the items of the `forEach` steps among these. A cancel or retry of the step reaches them. Internal."""
+    """Leave out the items of the `forEach` steps among these. A cancel or retry of the step reaches them."""
     names = {task.name for task in tasks}
     return [task for task in tasks if task.name.rpartition(".")[0] not in names]
 

@@ -86,7 +86,7 @@ def select_agents(
 
 
 def check_task_count(workflow: Workflow, each: Mapping[str, AgentSelection]) -> None:
-    """Raise InvalidWorkflow if a workflow has too many tasks with these agents. Internal."""
+    """Raise InvalidWorkflow if a workflow has too many tasks with these agents."""
     try:
         check_count(
             sum(len(each[name].agents) if name in each else task.shards or 1 for name, task in workflow.tasks.items())
@@ -162,7 +162,7 @@ def _blank_submission() -> Submission:
 
 
 def fields_of_members(workflow: Workflow, workflow_id: str, each: Mapping[str, AgentSelection]) -> dict[str, list[str]]:
-    """Return the `member_fields` of the shards and of the tasks of agents, by their ids. Internal."""
+    """Return the `member_fields` of the shards and of the tasks of agents, by their ids."""
     return {
         task_id_of(workflow_id, f"{name}.{number}"): member_fields(workflow_id, name, step, titles, number)
         for name, step in workflow.tasks.items()
@@ -172,7 +172,7 @@ def fields_of_members(workflow: Workflow, workflow_id: str, each: Mapping[str, A
 
 
 def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, titles: Sequence[str], number: int) -> list[str]:
-    """Return the fields and values that make a task one of the many of a step (stage5/groups.lua). Internal."""
+    """Return the fields and values that make a task one of the many of a step (stage5/groups.lua)."""
     own = {"title": titles[number], **turn_fields(step.at_once, len(titles)), "stopAfter": step.stop_after}
     if step.reached:
         own["reached"] = task_id_of(workflow_id, f"{step.reached}.{number}")
@@ -182,7 +182,7 @@ def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, titles: S
 
 
 def pinned_to(agent_id: str, task: WorkflowTaskSpec) -> dict[str, Any]:
-    """Return the fields with which a task runs only on this agent. Internal."""
+    """Return the fields with which a task runs only on this agent."""
     on_lost = "wait" if task.on_agent_lost == "wait" else "fail"
     return {"labels": {AGENT_LABEL: agent_id, **task.labels}, "on_agent_lost": on_lost}
 

@@ -1,4 +1,4 @@
-"""Names workflows by their Python functions. Internal."""
+"""Names workflows by their Python functions."""
 
 import re
 

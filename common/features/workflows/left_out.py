@@ -1,4 +1,4 @@
-"""Finds the machines that a workflow with `onEach` was meant for, but does not reach. Internal."""
+"""Finds the machines that a workflow with `onEach` was meant for, but does not reach."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence

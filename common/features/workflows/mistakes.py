@@ -1,4 +1,4 @@
-"""Finds the mistakes of workflows, like steps that would not run when their author expects it. Internal."""
+"""Finds the mistakes of workflows, like steps that would not run when their author expects it."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any

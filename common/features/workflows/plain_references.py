@@ -1,4 +1,4 @@
-"""Finds constants that look like references to steps or parameters. Internal."""
+"""Finds constants that look like references to steps or parameters."""
 
 import re
 from collections.abc import Container, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Finds the steps of a workflow that a task-manager of stage 5 has to resolve. Internal."""
+"""Finds the steps of a workflow that a task-manager of stage 5 has to resolve."""
 
 from collections.abc import Mapping
 

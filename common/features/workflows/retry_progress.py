@@ -1,4 +1,4 @@
-"""Finds out whether a manual retry drops the progress of a step, so that users can be warned. Internal."""
+"""Finds out whether a manual retry drops the progress of a step, so that users can be warned."""
 
 from collections.abc import Callable, Iterable
 from itertools import islice

@@ -1,4 +1,4 @@
-"""What a rollback undoes: the steps in its `undoes`, or else what its `needs` suggest. Internal.
+"""What a rollback undoes: the steps in its `undoes`, or else what its `needs` suggest.
 
 stage5/handlers.lua decides whether a rollback runs. A rollout is a step that works on several machines.
 """

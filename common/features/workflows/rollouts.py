@@ -1,4 +1,4 @@
-"""The forms of `atOnce`, and `onEach: {reached: STEP}`. Internal."""
+"""The forms of `atOnce`, and `onEach: {reached: STEP}`."""
 
 import re
 from itertools import accumulate

@@ -1,4 +1,4 @@
-"""Internal. Reads a workflow with thousands of items quickly: it counts all of them, but reads only those to show."""
+"""Reads a workflow with thousands of items quickly: it counts all of them, but reads only those to show."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What workflows ask of stage 5. A learner can skip it. Internal."""
+"""What workflows ask of stage 5. A learner can skip it."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol

@@ -1,4 +1,4 @@
-"""The order of a workflow's steps, for the checks of rollbacks and clean-ups. Internal.
+"""The order of a workflow's steps, for the checks of rollbacks and clean-ups.
 
 A set of steps is an int with one bit for each, because a workflow can have 1,000 steps with 100 needs each.
 """

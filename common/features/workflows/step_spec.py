@@ -86,44 +86,44 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @property
     def job_on_each(self) -> JobOnEach | None:
-        """The mark of a resolved step with `job` and `onEach`. Internal."""
+        """The mark of a resolved step with `job` and `onEach`."""
         return vars(self).get("_job_on_each")
 
     def with_job_on_each(self, job: JobOnEach) -> Self:
-        """Return a copy with this mark. Internal."""
+        """Return a copy with this mark."""
         return self._marked("_job_on_each", job)
 
     @property
     def kept_revisions(self) -> dict[str, KeptRevision]:
-        """The mark of a resolved step that starts child runs; see StepPlan.revisions. Internal."""
+        """The mark of a resolved step that starts child runs; see StepPlan.revisions."""
         return vars(self).get("_kept_revisions") or {}
 
     def with_kept_revisions(self, revisions: dict[str, KeptRevision]) -> Self:
-        """Return a copy with this mark. Internal."""
+        """Return a copy with this mark."""
         return self._marked("_kept_revisions", revisions)
 
     @property
     def reused_run(self) -> ReusedRun | None:
-        """The mark of a step that does not run, but takes its result from an earlier run. Internal."""
+        """The mark of a step that does not run, but takes its result from an earlier run."""
         return vars(self).get("_reused_run")
 
     def with_reused_run(self, run: ReusedRun) -> Self:
-        """Return a copy with this mark. Internal."""
+        """Return a copy with this mark."""
         return self._marked("_reused_run", run)
 
     @property
     def written_needs(self) -> list[str]:
-        """Its `needs` without the steps that were added for its references, `reached` and `undoes`. Internal."""
+        """Its `needs` without the steps that were added for its references, `reached` and `undoes`."""
         written: list[str] = vars(self).get("_written_needs", self.needs)
         return written
 
     def with_written_needs(self, needs: list[str]) -> Self:
-        """Return a copy with this mark. Internal."""
+        """Return a copy with this mark."""
         return self._marked("_written_needs", needs)
 
     @property
     def may_be_unclear_rollback(self) -> bool:
-        """Whether it may work on machines after a failure, and does not say what it undoes. Internal."""
+        """Whether it may work on machines after a failure, and does not say what it undoes."""
         return self.when == "failure" and bool(self.on_each or self.job) and not (self.reached or self.undoes)
 
     @property

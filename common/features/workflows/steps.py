@@ -1,4 +1,4 @@
-"""Internal. Groups the tasks of a workflow into the steps that people wrote, for commands, console and messages.
+"""Groups the tasks of a workflow into the steps that people wrote, for commands, console and messages.
 
 It works on the JSON of a workflow, so it also serves the answers of older servers. It loads neither pydantic nor redis.
 """

@@ -68,7 +68,7 @@ OUTLINES_AT_ONCE = 1000
 
 
 class TaskOutline(NamedTuple):
-    """The fields that are needed to count and sort a task of a workflow. Internal."""
+    """The fields that are needed to count and sort a task of a workflow."""
 
     name: str
     status: str
@@ -88,36 +88,36 @@ class StoredWorkflow(StoredRun):
     names = Field("tasks", lambda names: (names or "").split())
     """The names of its tasks."""
     step_names = Field("steps", lambda names: None if names is None else names.split())
-    """The names of its tasks without the items of `forEach`; None if the workflow has no items. Internal."""
+    """The names of its tasks without the items of `forEach`; None if the workflow has no items."""
     spec_json = text_field("spec")
     created_by = text_field("createdBy")
     parent = optional_field("parent")
-    """The step that started it, if it is a child run. Internal."""
+    """The step that started it, if it is a child run."""
     parent_round = text_field("parentRound")
     machine = text_field("machine")
-    """For a child run below a step with `onEach`: the machine that it is for. Internal."""
+    """For a child run below a step with `onEach`: the machine that it is for."""
     had_warnings = mark_field("hadWarnings")
-    """Whether one of its tasks has ended with warnings. Internal."""
+    """Whether one of its tasks has ended with warnings."""
     step_day = text_field("stepDay")
-    """The date that its steps work on (stage5_ops/automation/jobs/step_days.py), or ''. Internal."""
+    """The date that its steps work on (stage5_ops/automation/jobs/step_days.py), or ''."""
     timezone = text_field("timezone")
-    """The time zone in which its steps count `today`, unless their jobs have one. Internal."""
+    """The time zone in which its steps count `today`, unless their jobs have one."""
     tracked = mark_field("tracked")
-    """Whether it does the work of a schedule without a job, as its run or as a copy of one. Internal."""
+    """Whether it does the work of a schedule without a job, as its run or as a copy of one."""
     lineage_json = text_field("lineage")
     decisions = Field("decisions", decode_decisions)
-    """Its approvals and rejections, with those of its child runs, oldest first. Internal."""
+    """Its approvals and rejections, with those of its child runs, oldest first."""
     has_decisions = Field("decisions", bool)
     pinned = mark_field("pinned")
-    """Whether it is a child run with the revisions that its step has recorded. Internal."""
+    """Whether it is a child run with the revisions that its step has recorded."""
     may_be_copied = mark_field("mayBeCopied")
-    """Whether such a child run was started without any approval around it. Internal."""
+    """Whether such a child run was started without any approval around it."""
     added_machines = Field("addedMachines", lambda text: list[str](json.loads(text or "[]")))
-    """The machines that it had left out, and that got their tasks later. Internal."""
+    """The machines that it had left out, and that got their tasks later."""
 
     @property
     def name(self) -> str:
-        """Its functions, if it has neither a job nor a chosen id; otherwise ''. Internal."""
+        """Its functions, if it has neither a job nor a chosen id; otherwise ''."""
         return "" if self.job_id else workflow_name(self.workflow_id, self.spec_json)
 
     @property
@@ -142,7 +142,7 @@ class StoredWorkflow(StoredRun):
 
     @property
     def trust(self) -> Trust:
-        """Whether an admin wrote the workflow, and who its authors are. Internal."""
+        """Whether an admin wrote the workflow, and who its authors are."""
         authors = [*json.loads(self.fields.get("writtenBy") or "[]"), self.created_by]
         return trust_of(by_admin=self.trusted).also_by(authors)
 
@@ -153,23 +153,23 @@ class StoredWorkflow(StoredRun):
 
     @property
     def new_files(self) -> dict[str, str]:
-        """The bundles that its steps have got since it was submitted, by their names. Internal."""
+        """The bundles that its steps have got since it was submitted, by their names."""
         return {name.removeprefix("files:"): text for name, text in self.fields.items() if name.startswith("files:")}
 
     def only_steps(self) -> "StoredWorkflow":
-        """Return the workflow without the items of `forEach`. Internal.
+        """Return the workflow without the items of `forEach`.
 
         The steps alone determine the workflow's status, because a step ends after its items, and fails with them.
         """
         return StoredWorkflow(self.fields | {"tasks": self.fields["steps"]}) if "steps" in self.fields else self
 
     def missed_steps(self, machine: str) -> list[str]:
-        """Return the steps that its warning about a left-out machine names. Internal."""
+        """Return the steps that its warning about a left-out machine names."""
         records = map(json_object, self.warnings_json.splitlines())
         return [step for record in records if record.get("agent") == machine for step in record.get("steps", ())]
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
-        """Return the workflow's own warnings, and the warnings of its tasks. Internal."""
+        """Return the workflow's own warnings, and the warnings of its tasks."""
         own = "".join(unused_rollbacks(tasks, self.each, self.warnings_json)) + self.warnings_json
         return workflow_warnings(own, ((task.name, task.warnings) for task in tasks))
 
@@ -225,7 +225,7 @@ class WorkflowOperations(TaskWriter):
     def new_tasks(
         self, workflow_id: str, workflow: Workflow, each: Mapping[str, AgentSelection], agents: Sequence[Agent]
     ) -> Iterator[tuple[str, str, list[str]]]:
-        """Yield the id, the digest, and the fields and values of each task. Raises InvalidWorkflow. Internal."""
+        """Yield the id, the digest, and the fields and values of each task. Raises InvalidWorkflow."""
         reported = workflow.notify or self._limits.notified or project_fields(workflow.project)
         noted = [*NOTIFIES, "workflow"] if reported else []
         of_members = fields_of_members(workflow, workflow_id, each)
@@ -246,7 +246,7 @@ class WorkflowOperations(TaskWriter):
             yield member.task_id or "", member.digest(), fields
 
     def machines_for(self, workflow: Workflow) -> tuple[list[Agent], list[Agent]]:
-        """Return its project's agents that `onEach` can reach, and those that `requireAll` expects. Internal."""
+        """Return its project's agents that `onEach` can reach, and those that `requireAll` expects."""
         steps = workflow.tasks.values()
         if not any(step.on_each for step in steps):
             return [], []
@@ -314,7 +314,7 @@ class WorkflowOperations(TaskWriter):
         return decode_members(kept, hashes)
 
     def outlines(self, stored: StoredWorkflow, names: Sequence[str]) -> list[TaskOutline] | None:
-        """Return the outlines of these tasks of a workflow; None if one of them is not in Redis. Internal."""
+        """Return the outlines of these tasks of a workflow; None if one of them is not in Redis."""
         found, prefix = [], self.keys.task(task_id_of(stored.workflow_id, ""))
         for batch in batches(names, OUTLINES_AT_ONCE):
             text = self._stage5_scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
@@ -397,7 +397,7 @@ class WorkflowOperations(TaskWriter):
         return self._run_retry(task_ids, lambda _: self._scripts.call("retry", actor, keys, args))
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
-        """Copy the given tasks from the archive into Redis. Returns False if their ids are in use. Internal."""
+        """Copy the given tasks from the archive into Redis. Returns False if their ids are in use."""
         return True
 
     def note_cancelled(self, workflow_id: str, *, cancelled: bool) -> None:
@@ -410,14 +410,14 @@ class WorkflowOperations(TaskWriter):
 
 
 def encode_each(workflow: Workflow, each: Mapping[str, AgentSelection]) -> str:
-    """Return the field that `StoredWorkflow.each` reads. Internal."""
+    """Return the field that `StoredWorkflow.each` reads."""
     placement = {name: {"agents": fan_out.agents, "leftOut": fan_out.left_out} for name, fan_out in each.items()}
     placement |= {name: placement[name] | {"reached": to} for name in each if (to := workflow.tasks[name].reached)}
     return json.dumps(placement) if placement else ""
 
 
 def check_size(size: int) -> None:
-    """Raise InvalidWorkflow if the tasks of a workflow can't have so many characters. Internal."""
+    """Raise InvalidWorkflow if the tasks of a workflow can't have so many characters."""
     if size > ALL_FIELDS:
         english = (
             "its tasks need more than 256 MiB, because each shard or machine has a copy of its step. "

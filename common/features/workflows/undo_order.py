@@ -1,4 +1,4 @@
-"""Keeps the advice for rollbacks and clean-ups in reverse order, and free of cycles. Internal.
+"""Keeps the advice for rollbacks and clean-ups in reverse order, and free of cycles.
 
 If `vm` comes after `net`, the step that undoes `vm` is the inner one, and the step that undoes `net` the outer one.
 """

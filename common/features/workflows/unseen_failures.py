@@ -1,4 +1,4 @@
-"""Finds the failures that don't start a rollback, and so leave the work of its steps in place. Internal.
+"""Finds the failures that don't start a rollback, and so leave the work of its steps in place.
 
 A failure reaches a rollback only through skipped steps. It ends at a step that runs despite it, like another rollback.
 """

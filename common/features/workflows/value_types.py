@@ -1,4 +1,4 @@
-"""What is known about the type of a step's value before a run, and whether a reference can use it. Internal."""
+"""What is known about the type of a step's value before a run, and whether a reference can use it."""
 
 from common.domain.task import TaskSpec
 from common.features.stage5.flows.references import Condition, Reference

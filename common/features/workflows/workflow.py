@@ -190,7 +190,7 @@ class Workflow(MayBeRun):
         return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
 
     def as_request(self) -> dict[str, Any]:
-        """Return the `document` with which it is submitted. Internal."""
+        """Return the `document` with which it is submitted."""
         document = self.document()
         for name, task in self.tasks.items():
             document["tasks"][name] |= task.given_priority()

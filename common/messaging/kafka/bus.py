@@ -67,7 +67,7 @@ class KafkaBus:
         return KafkaControlSender(self._connections, self._inbox_topic)
 
     def outbox(self, clock: Clock) -> KafkaOutbox:
-        """Like `orders`, for a sender that must not wait. The caller runs it as a service. Internal."""
+        """Like `orders`, for a sender that must not wait. The caller runs it as a service."""
         return KafkaOutbox(
             self._connections, self._inbox_topic, lambda order: headers_of(order.agent, order.tasks), clock
         )
@@ -144,7 +144,7 @@ class KafkaBus:
         return [replace(topic, waiting=dead_letter_counts.get(topic.name, topic.waiting)) for topic in counts]
 
     def managers(self) -> list[str]:
-        """Return the ids of the task-managers that read these topics. Raises Unavailable. Internal."""
+        """Return the ids of the task-managers that read these topics. Raises Unavailable."""
         # The other group may also have the programs of learners.
         with self._connections.admin() as admin:
             group = admin.describe_groups([self.logs_group])[self.logs_group]
@@ -152,7 +152,7 @@ class KafkaBus:
         return [member["client_id"] for member in group["members"]]
 
     def needed_topics(self) -> list[Topic]:
-        """Return the topics that all agents share, and all those for dead letters. Raises Unavailable. Internal."""
+        """Return the topics that all agents share, and all those for dead letters. Raises Unavailable."""
         prefix = f"{self._prefix}{DISPATCH_TOPIC}."
         inboxes = [
             name
@@ -163,7 +163,7 @@ class KafkaBus:
         return [self._status_topic, self._log_topic, self._heartbeat_topic, *dead]
 
     def replicas(self, agents: Sequence[str] = ()) -> Replicas:
-        """Return the verdict on Kafka. Raises Unavailable if no broker answers. Internal.
+        """Return the verdict on Kafka. Raises Unavailable if no broker answers.
 
         It reads only the shared topics and those of these agents, because other programs may have thousands.
         Use new connections, because old ones don't know the brokers that have started since.

@@ -1,4 +1,4 @@
-"""KafkaOutbox: sends control messages without waiting for Kafka, and finds the agents it can't reach. Internal."""
+"""KafkaOutbox: sends control messages without waiting for Kafka, and finds the agents it can't reach."""
 
 import logging
 import threading

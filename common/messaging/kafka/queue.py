@@ -402,5 +402,5 @@ def _encode_acked_offsets(offsets: set[int]) -> str:
 
 
 def dead_letter_topic(name: str) -> Topic:
-    """Return the topic for the invalid messages of the topic `name`. Internal."""
+    """Return the topic for the invalid messages of the topic `name`."""
     return Topic(f"{name}{DEAD_LETTER_SUFFIX}", 1, DEAD_LETTER_RETENTION)

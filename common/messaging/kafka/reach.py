@@ -1,4 +1,4 @@
-"""Checks whether this process reaches the brokers of Kafka. Internal."""
+"""Checks whether this process reaches the brokers of Kafka."""
 
 from common.domain.errors import Unavailable
 from common.messaging.kafka.replicas import is_responding

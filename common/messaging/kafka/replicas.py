@@ -1,4 +1,4 @@
-"""The verdict on Kafka for status, doctor and the alerts. It needs no permission on the cluster. Internal.
+"""The verdict on Kafka for status, doctor and the alerts. It needs no permission on the cluster.
 
 Kafka is down if no broker answers, or if it can't store the reports of agents.
 Any other loss of a broker only costs redundancy.

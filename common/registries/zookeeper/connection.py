@@ -1,4 +1,4 @@
-"""Changes to kazoo's connection, which needs its private parts. Above all, it leaves a silent server. Internal."""
+"""Changes to kazoo's connection, which needs its private parts. Above all, it leaves a silent server."""
 
 import logging
 import math

@@ -71,7 +71,7 @@ def leader_of(client: ZooKeeperClient, election: str) -> tuple[str, int] | None:
 
 
 def raise_epochs(client: ZooKeeperClient, election: str, above: int) -> None:
-    """Make the epochs of all later terms larger than `above`, unless they are already. Internal."""
+    """Make the epochs of all later terms larger than `above`, unless they are already."""
     leader = leader_of(client, election)
     if leader and leader[1] < above:
         client.write(f"/{election}/election", str(above).encode())
@@ -89,7 +89,7 @@ def _epoch_of(client: ZooKeeperClient, election: str, candidate: Node) -> int:
 
 
 def election_nodes(client: ZooKeeperClient, election: str) -> dict[str, Node]:
-    """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored. Internal."""
+    """Return the candidates' nodes by name, lowest first. Nodes that were created by hand are ignored."""
     paths = _candidate_paths(client, election)
     nodes = zip(paths, client.read_many(paths), strict=True)
     return {path.rpartition("/")[2]: node for path, node in nodes if node and node.session_id}

@@ -47,7 +47,7 @@ class ZooKeeperRegistry(PollingRegistry):
         self._link = ZooKeeperClient(hosts, session, self._wake_workers, self._end_all_terms, access)
 
     def guard(self, check: Callable[[], None]) -> None:
-        """Call `check` before each new node of a member or candidate. It raises Unavailable to delay that. Internal."""
+        """Call `check` before each new node of a member or candidate. It raises Unavailable to delay that."""
         self._link.before_create = check
 
     def leader(self, office: str) -> tuple[str, int] | None:
@@ -55,12 +55,12 @@ class ZooKeeperRegistry(PollingRegistry):
         return leader_of(self._link, office)
 
     def election(self, office: str) -> Mapping[str, Node]:
-        """Return the candidates' nodes by name, lowest first. Raises Unavailable. Internal."""
+        """Return the candidates' nodes by name, lowest first. Raises Unavailable."""
         self._link.session(timeout=REQUEST_TIMEOUT)
         return election_nodes(self._link, office)
 
     def raise_epochs(self, office: str, above: int) -> None:
-        """Make the epochs of all later terms larger than `above`. Raises Unavailable. Internal."""
+        """Make the epochs of all later terms larger than `above`. Raises Unavailable."""
         raise_epochs(self._link, office, above)
 
     def members(self, group: str) -> Mapping[str, Info]:

@@ -18,7 +18,7 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_confirmed, run_script
 
 STAGE5_SCRIPTS = f"{__name__}.stage5.scripts"
-"""The package of the scripts that `common` calls only for stage 5. Internal."""
+"""The package of the scripts that `common` calls only for stage 5."""
 READING = frozenset(
     {
         "leader",
@@ -51,7 +51,7 @@ def source(name: str, folder: str = __name__) -> str:
 
 
 class ScriptCall(NamedTuple):
-    """The arguments of `Scripts.call`, for `Scripts.call_all`. Internal."""
+    """The arguments of `Scripts.call`, for `Scripts.call_all`."""
 
     scripts: "Scripts"
     name: str
@@ -116,7 +116,7 @@ class Scripts:
                 raise
 
     def call_all(self, calls: Sequence[ScriptCall]) -> list[Any]:
-        """Internal. Run scripts of this folder in one round trip, in any order. Returns the answer or error of each.
+        """Run scripts of this folder in one round trip, in any order. Returns the answer or error of each.
 
         Raises Unavailable and Unanswered if the round trip fails as a whole.
         """

@@ -1,1 +1,1 @@
-"""Internal: parses the JSON and YAML that people write. Input that could lose text is refused, with its line."""
+"""Parses the JSON and YAML that people write. Input that could lose text is refused, with its line."""

@@ -1,4 +1,4 @@
-"""Finds commands that drop their `args`, which a shell gets only as $1, $2 and so on. Internal."""
+"""Finds commands that drop their `args`, which a shell gets only as $1, $2 and so on."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""How the field `http` names variables and parameters. Internal.
+"""How the field `http` names variables and parameters.
 
 The process of a call gets a copy of this file, so it can import only the standard library.
 """

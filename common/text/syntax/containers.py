@@ -1,4 +1,4 @@
-"""Finds commands that let a daemon start a container, which dts can't stop. Internal."""
+"""Finds commands that let a daemon start a container, which dts can't stop."""
 
 from common.text.patterns import lazy_pattern
 from common.text.phrases import Phrase, phrase

@@ -1,4 +1,4 @@
-"""Finds the parts of a script in which its own shell expands variables. Internal."""
+"""Finds the parts of a script in which its own shell expands variables."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""The comment `# dts: ignore[KIND]`, which turns off one kind of warning for a whole script. Internal."""
+"""The comment `# dts: ignore[KIND]`, which turns off one kind of warning for a whole script."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Finds what a shell would not do as its script is written. Messages never quote the script. Internal."""
+"""Finds what a shell would not do as its script is written. Messages never quote the script."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Finds the variables that a script relies on: it reads them, and neither sets nor tests them. Internal."""
+"""Finds the variables that a script relies on: it reads them, and neither sets nor tests them."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Finds how long a script expects to run, from its pauses and its own time limits. Internal."""
+"""Finds how long a script expects to run, from its pauses and its own time limits."""
 
 import math
 import re

@@ -1,4 +1,4 @@
-"""Reads a command that is a list, and finds the items that only a shell would understand. Internal."""
+"""Reads a command that is a list, and finds the items that only a shell would understand."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,4 @@
-"""Connects a client to Kafka, also if one of the listed hosts is frozen. Internal."""
+"""Connects a client to Kafka, also if one of the listed hosts is frozen."""
 
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait

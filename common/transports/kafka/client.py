@@ -151,7 +151,7 @@ class KafkaConnections:
                 thread.join(CONNECT_TIMEOUT)
 
     def producer(self, *, idempotent: bool) -> Producer:
-        """Create a producer, which the caller must discard. Raises Unavailable. Internal.
+        """Create a producer, which the caller must discard. Raises Unavailable.
 
         If an `idempotent` one repeats a message, that is stored once, and in order. But one failure makes it useless.
         """
@@ -227,7 +227,7 @@ class KafkaConnections:
         self._checked_topics.update(topic.name for topic in unchecked)
 
     def uncreatable(self, topics: Sequence[Topic]) -> dict[str, Refusal]:
-        """Return the missing ones of these topics that Kafka would refuse to create. Raises Unavailable. Internal."""
+        """Return the missing ones of these topics that Kafka would refuse to create. Raises Unavailable."""
         options = {topic.name: topic.settings for topic in topics}
         with self.admin() as admin:
             descriptions = admin.describe_topics(list(options))
@@ -269,7 +269,7 @@ class KafkaConnections:
             return sorted(admin.list_topics())
 
     def replaceable_topics(self) -> list[str]:
-        """Return the names of the topics that our user may delete and create again. Raises Unavailable. Internal."""
+        """Return the names of the topics that our user may delete and create again. Raises Unavailable."""
         with self.admin() as admin:
             return sorted(topic["name"] for topic in admin.describe_topics() if is_replaceable(topic))
 

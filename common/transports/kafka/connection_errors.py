@@ -1,4 +1,4 @@
-"""Explains why a connection to a broker has failed. Internal."""
+"""Explains why a connection to a broker has failed."""
 
 import ssl
 from collections.abc import Mapping

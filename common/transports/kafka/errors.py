@@ -138,7 +138,7 @@ def kafka_errors() -> Iterator[None]:
 
 
 def raise_group_error(text: str | None) -> None:
-    """Raise the KafkaError that `describe_groups` returns as a text, unless the group was never used. Internal."""
+    """Raise the KafkaError that `describe_groups` returns as a text, unless the group was never used."""
     if not text:
         return
     code = re.match(r"\[Error (-?\d+)]", text)

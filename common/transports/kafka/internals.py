@@ -23,7 +23,7 @@ Receive = Callable[[], tuple[bytes, Exception | None]]
 
 
 class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-python has no types
-    """The connections of one client, which gives up a silent broker. Internal."""
+    """The connections of one client, which gives up a silent broker."""
 
     def __init__(self, net: Any, **config: Any) -> None:
         super().__init__(net, **config)
@@ -92,7 +92,7 @@ def _data_before_error(receive: Receive) -> Receive:
 
 
 class Admin(KafkaAdminClient):  # type: ignore[misc]  # kafka-python has no types
-    """An admin client that can create and delete topics after any one broker is lost. Internal."""
+    """An admin client that can create and delete topics after any one broker is lost."""
 
     async def _send_request_to_controller(self, *request: Any, **options: Any) -> Any:
         # Kafka names a random broker as its controller, and kafka-python (3.0.13) keeps that one after its death.
@@ -185,7 +185,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
 
     @property
     def is_joining(self) -> bool:
-        """Return whether it waits for its group to admit it and assign partitions. Internal."""
+        """Return whether it waits for its group to admit it and assign partitions."""
         return self._coordinator is not None and bool(self._coordinator.need_rejoin())
 
     @property
@@ -199,13 +199,13 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
 
 
 def connection_errors(client: KafkaAdminClient | KafkaConsumer) -> Mapping[str, Exception]:
-    """Return the last error of the connection to each host:port. Internal."""
+    """Return the last error of the connection to each host:port."""
     errors: Mapping[str, Exception] = client._manager.errors  # noqa: SLF001
     return errors
 
 
 def known_brokers(admin: KafkaAdminClient) -> list[int]:
-    """Return the ids of the brokers that Kafka has listed as live, without a request. Internal."""
+    """Return the ids of the brokers that Kafka has listed as live, without a request."""
     return [broker.node_id for broker in admin._manager.cluster.brokers()]  # noqa: SLF001
 
 

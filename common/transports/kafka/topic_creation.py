@@ -1,4 +1,4 @@
-"""Creates topics, without the optional settings that a broker's policy forbids. Internal."""
+"""Creates topics, without the optional settings that a broker's policy forbids."""
 
 import logging
 from collections.abc import Mapping

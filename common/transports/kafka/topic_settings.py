@@ -43,7 +43,7 @@ def correct_settings(
 
 
 def size_limit(retention_bytes: int) -> dict[str, int]:
-    """Return the settings that limit each partition to about this size; none for 0. Internal."""
+    """Return the settings that limit each partition to about this size; none for 0."""
     if not retention_bytes:
         return {}
     # Kafka deletes whole segments, so a partition exceeds its limit by up to one segment.
@@ -51,7 +51,7 @@ def size_limit(retention_bytes: int) -> dict[str, int]:
 
 
 def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any], broker: str) -> None:
-    """Add a size limit to a topic that an earlier version of dts created without one. Raises KafkaError. Internal.
+    """Add a size limit to a topic that an earlier version of dts created without one. Raises KafkaError.
 
     `wanted` are the settings of a new topic. A limit deletes messages. So the topic is not changed if somebody else
     manages it, or has set its retention time or one of its size settings.
@@ -71,7 +71,7 @@ def add_size_limit(admin: KafkaAdminClient, name: str, wanted: Mapping[str, Any]
 
 
 def is_replaceable(description: Mapping[str, Any]) -> bool:
-    """Return whether our user may delete and create this topic. If not, somebody else manages it. Internal."""
+    """Return whether our user may delete and create this topic. If not, somebody else manages it."""
     permissions = description.get("authorized_operations")
     # Not every server reports permissions.
     return not permissions or {"CREATE", "DELETE"} <= set(permissions)

@@ -1,4 +1,4 @@
-"""Blocking commands that another thread can interrupt, so that they may wait long. Internal."""
+"""Blocking commands that another thread can interrupt, so that they may wait long."""
 
 import socket
 import threading

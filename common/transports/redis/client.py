@@ -65,7 +65,7 @@ def connect(
 
 
 def has_master(url: str) -> bool:
-    """Return whether the Sentinels in this URL name a master that answers. Internal."""
+    """Return whether the Sentinels in this URL name a master that answers."""
     with suppress(RedisError), connect(url, repeats=0) as client:
         return bool(client.ping())
     return False

@@ -175,7 +175,7 @@ def store_error(text: str) -> str:
 
 
 def is_refused_for_all_clients(error: Unavailable) -> bool:
-    """Return whether a master refuses writes because of its disk or its replicas. It still answers reads. Internal."""
+    """Return whether a master refuses writes because of its disk or its replicas. It still answers reads."""
     cause = error.__cause__
     return isinstance(cause, Exception) and find_error_rule(cause) in (
         ERROR_TABLE["MISCONF"],

@@ -59,7 +59,7 @@ class ReconnectOnFailover(AbstractConnection):
 
 
 class SentinelPool(ConnectionPool):
-    """A pool whose primary is chosen by Sentinels. sentinel.py implements it. Internal."""
+    """A pool whose primary is chosen by Sentinels. sentinel.py implements it."""
 
 
 class _Plain(ReconnectOnFailover, Connection):

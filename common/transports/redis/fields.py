@@ -1,4 +1,4 @@
-"""Declares the fields of a stored hash with their types. Internal.
+"""Declares the fields of a stored hash with their types.
 
 Each kind of record has one class, like StoredWorkflow, that declares its fields:
 

@@ -1,4 +1,4 @@
-"""What dts needs of the private parts of redis-py. Internal.
+"""What dts needs of the private parts of redis-py.
 
 No other file uses them. tests/house/test_private_parts.py lists them.
 """

@@ -1,4 +1,4 @@
-"""KeyWatch: reads whether keys have work, and is notified by Redis when they change. Internal."""
+"""KeyWatch: reads whether keys have work, and is notified by Redis when they change."""
 
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager

@@ -26,7 +26,7 @@ from common.transports.redis.errors import redis_errors
 REPLICAS_OPTION = "replicas"
 MAX_REPLICAS = 10
 AUTO = "auto"
-"""For the Valkeys of `dts server`: wait for as many replicas as the primary's min-replicas-to-write says. Internal."""
+"""For the Valkeys of `dts server`: wait for as many replicas as the primary's min-replicas-to-write says."""
 AS_PRIMARY_SAYS = -1
 PROGRESS_DATABASE = 1
 PROGRESS = "progress"
@@ -176,7 +176,7 @@ def _run_one_confirmed(client: ReplicatedClient, key: str, command: Sequence[Any
 
 
 def run_confirmed(client: ReplicatedClient, key: str, commands: Sequence[Sequence[Any]], **options: Any) -> list[Any]:
-    """Internal. Run commands, and wait once for the replicas. The reply to a refused command is its ResponseError.
+    """Run commands, and wait once for the replicas. The reply to a refused command is its ResponseError.
 
     Raises Unanswered if too few replicas confirm them.
     """

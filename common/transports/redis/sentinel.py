@@ -167,7 +167,7 @@ class _MasterInfo:
 
 
 def sentinel_client(host: str, port: int, options: Mapping[str, Any]) -> Redis:
-    """Return a client for one Sentinel, with a short time limit and no retries. Internal."""
+    """Return a client for one Sentinel, with a short time limit and no retries."""
     options = {"socket_timeout": ANSWER_WITHIN, "socket_connect_timeout": ANSWER_WITHIN, **TLS_OPTIONS, **options}
     client = Redis(host, port, retry=Retry(NoBackoff(), 0), decode_responses=True, **options)
     if options.get("ssl"):

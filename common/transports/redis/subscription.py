@@ -1,4 +1,4 @@
-"""Subscription: listens on a channel, and gives up a connection that has become silent. Internal."""
+"""Subscription: listens on a channel, and gives up a connection that has become silent."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Small writes without which nobody could make room in a full Redis, like those of a start or a cancel. Internal."""
+"""Small writes without which nobody could make room in a full Redis, like those of a start or a cancel."""
 
 from redis import Redis
 from redis.exceptions import OutOfMemoryError

@@ -1,4 +1,4 @@
-"""What `dts schedule import` does about the passwords in a crontab. It never prints one on a screen. Internal."""
+"""What `dts schedule import` does about the passwords in a crontab. It never prints one on a screen."""
 
 import shlex
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Computes and prints the times for `dts schedule next`. Internal."""
+"""Computes and prints the times for `dts schedule next`."""
 
 import json
 from typing import Any

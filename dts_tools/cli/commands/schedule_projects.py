@@ -1,4 +1,4 @@
-"""Finds the projects to which `dts schedule import` can write. Internal."""
+"""Finds the projects to which `dts schedule import` can write."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,4 +1,4 @@
-"""What `dts schedule import` adds if the agents are of stage 5: the crontab's users, and AS_IN_CRON. Internal."""
+"""What `dts schedule import` adds if the agents are of stage 5: the crontab's users, and AS_IN_CRON."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

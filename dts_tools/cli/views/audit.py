@@ -31,7 +31,7 @@ def audit_row(entry: Mapping[str, Any]) -> Sequence[Cell | str]:
 
 
 def print_entries(entries: Sequence[Mapping[str, Any]]) -> None:
-    """Print a table. On a terminal, ids, refusals and details share the last column, which may wrap. Internal."""
+    """Print a table. On a terminal, ids, refusals and details share the last column, which may wrap."""
     if not on_terminal():
         # Programs read these columns, so a further one appears only where an entry needs it.
         if any(map(_options, entries)):

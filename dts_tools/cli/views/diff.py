@@ -1,4 +1,4 @@
-"""Prints how definitions change, for `dts apply` and `dts schedule add --replace`. Internal."""
+"""Prints how definitions change, for `dts apply` and `dts schedule add --replace`."""
 
 import json
 import sys

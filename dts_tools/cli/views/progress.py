@@ -1,4 +1,4 @@
-"""Formats the progress of a task as a bar with the time left. Internal."""
+"""Formats the progress of a task as a bar with the time left."""
 
 from dts_client.checkpoints import TaskProgress
 from dts_tools.cli.views.times import MINUTE, format_duration

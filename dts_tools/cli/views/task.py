@@ -97,7 +97,7 @@ def _status_details(task: AnyTask) -> Iterator[tuple[str, str]]:
 
 
 def failure_cause(task: AnyTask) -> str:
-    """Return the `error_line` of a failed task's output, unless the task's `error` has it. Internal."""
+    """Return the `error_line` of a failed task's output, unless the task's `error` has it."""
     if task.status != "FAILED" or not task.result or task.result.exception:
         return ""
     line = error_line(task.result.output)

@@ -124,13 +124,13 @@ def _print_next_commands(workflow_id: str, steps: Sequence[StepDocument], opened
 
 
 def print_log_command(run: str, steps: Sequence[StepDocument]) -> None:
-    """Print on stderr how to see the output of the first failure, if there is one. Internal."""
+    """Print on stderr how to see the output of the first failure, if there is one."""
     if failed := first_failure(steps):
         print_note(f"Output of the first failure: dts logs {run}.{failed['name']}")
 
 
 def print_run_warnings(workflow: WorkflowDocument) -> None:
-    """Print its warnings on stderr. Internal."""
+    """Print its warnings on stderr."""
     for warning in workflow.get("warnings", ()):
         print_note(f"warning: {warning['message']}")
 
@@ -176,7 +176,7 @@ def _task_cells(workflow: WorkflowDocument, task: StepDocument, now: float, mach
 
 
 def step_progress(task: StepDocument, now: float) -> str:
-    """Return the bar of a task that has reported progress and has not succeeded; otherwise ''. Internal."""
+    """Return the bar of a task that has reported progress and has not succeeded; otherwise ''."""
     progress = read_progress(task.get("progress"))
     return progress_cell(progress, now, short=True).text if progress and task["status"] != "SUCCESS" else ""
 

@@ -1,1 +1,1 @@
-"""Internal. Checks the folders of a class for `dts learn report`."""
+"""Checks the folders of a class for `dts learn report`."""

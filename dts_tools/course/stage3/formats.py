@@ -1,4 +1,4 @@
-"""The formats of the messages that students send. They explain why dts can't read a message. Internal."""
+"""The formats of the messages that students send. They explain why dts can't read a message."""
 
 import json
 from collections.abc import Callable, Mapping, Sequence

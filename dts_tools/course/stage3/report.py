@@ -79,7 +79,7 @@ def reported(trial: CheckRun, task: JournaledTask, *wanted: str) -> Expectation:
 
 
 def reported_success(trial: CheckRun, task: JournaledTask) -> Expectation:
-    """Internal. Expect a report that a task has succeeded, with any output."""
+    """Expect a report that a task has succeeded, with any output."""
 
     def look() -> tuple[bool, str]:
         found = [update.result.status for update in _updates(trial, task.id) if isinstance(update, FinishedAttempt)]

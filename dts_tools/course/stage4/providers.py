@@ -1,4 +1,4 @@
-"""Internal. Starts a student's API and, from step 4.5 on, the providers of the service that it calls."""
+"""Starts a student's API and, from step 4.5 on, the providers of the service that it calls."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -60,7 +60,7 @@ class CourseSession:
         return ExitCode.OK
 
     def go_on(self, stage: int, after: int = 0, *, brief: bool = False) -> None:
-        """Print the next open step of a stage, or what follows the stage. `brief` omits the assignment. Internal."""
+        """Print the next open step of a stage, or what follows the stage. `brief` omits the assignment."""
         passed = self.folder.passed()
         left = [lesson for lesson in lessons(stage) if lesson.runs_here and str(lesson) not in passed]
         if not left:

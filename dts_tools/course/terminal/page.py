@@ -199,7 +199,7 @@ def prose(console: Console, text: str, sign: tuple[str, str] = ("", ""), style: 
 
 
 def diagram(events: Sequence[Event], width: int, lost: str) -> Iterator[str]:
-    """Yield the lines that draw what a student's programs did before a mistake. Internal.
+    """Yield the lines that draw what a student's programs did before a mistake.
 
     There are none if no program has sent or run anything. `lost` is the remark for a lost answer.
     """

@@ -1,4 +1,4 @@
-"""PointsTable: the points of a class as a table, CSV or JSON. A passed step is one point. Internal."""
+"""PointsTable: the points of a class as a table, CSV or JSON. A passed step is one point."""
 
 import csv
 import io

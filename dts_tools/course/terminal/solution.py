@@ -1,4 +1,4 @@
-"""Internal. SolutionPage: prints our solution of a step, or saves it."""
+"""SolutionPage: prints our solution of a step, or saves it."""
 
 from pathlib import Path
 

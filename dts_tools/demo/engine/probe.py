@@ -20,7 +20,7 @@ Subjects = TypeVar("Subjects", bound=Sized)
 
 @dataclass(frozen=True, slots=True)
 class SystemSize:
-    """Internal. How many processes a system should have."""
+    """How many processes a system should have."""
 
     roles: Mapping[str, int]
     """The numbers for agent, scheduler and manager."""

@@ -1,4 +1,4 @@
-"""Reads the problems that the task-managers of stage 5 find, for the claims of a scenario. Internal."""
+"""Reads the problems that the task-managers of stage 5 find, for the claims of a scenario."""
 
 import json
 from collections.abc import Sequence

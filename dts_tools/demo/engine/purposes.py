@@ -1,4 +1,4 @@
-"""Internal. The one-line descriptions of source files and folders, for `dts diff`."""
+"""The one-line descriptions of source files and folders, for `dts diff`."""
 
 import tomllib
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Internal. Undoes what people have done to the processes of a demo."""
+"""Undoes what people have done to the processes of a demo."""
 
 from collections.abc import Mapping
 from contextlib import suppress

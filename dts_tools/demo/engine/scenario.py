@@ -181,7 +181,7 @@ class Scenario:
 
 
 def without_claims(beats: Sequence[Beat], unfit: Callable[[Probe], bool]) -> Sequence[Beat]:
-    """Return the beats without the claims whose probes can't be used. Internal."""
+    """Return the beats without the claims whose probes can't be used."""
     return [
         Beat(
             beat.id,

@@ -1,4 +1,4 @@
-"""A scenario allows more time on a busy machine: its time limits and its leases grow with the load. Internal."""
+"""A scenario allows more time on a busy machine: its time limits and its leases grow with the load."""
 
 import os
 from collections.abc import Callable, Mapping

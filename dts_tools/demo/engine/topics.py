@@ -1,4 +1,4 @@
-"""Internal. The topics of the message bus with their backlog and readers, in one form for Kafka and for Redis."""
+"""The topics of the message bus with their backlog and readers, in one form for Kafka and for Redis."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

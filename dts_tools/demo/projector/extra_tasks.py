@@ -1,4 +1,4 @@
-"""Internal. Sends a few tasks after each manual fault: an idle system would show no lag."""
+"""Sends a few tasks after each manual fault: an idle system would show no lag."""
 
 import itertools
 import threading

@@ -48,12 +48,12 @@ def open_projector(
 
 
 def cables_of(spec: StageSpec) -> dict[str, str]:
-    """Return the cable by which each member is connected; '' without one. Internal."""
+    """Return the cable by which each member is connected; '' without one."""
     return {member.name: member.through for member in spec.members(USUAL)}
 
 
 def describe_demo(spec: StageSpec, scenario: Scenario, language: str, world: World) -> dict[str, object]:
-    """Return the JSON document with the steps and texts that the page needs. Internal."""
+    """Return the JSON document with the steps and texts that the page needs."""
     playable = scenario.playable({member.role for member in world.members()})
     return {
         "stage": spec.number,

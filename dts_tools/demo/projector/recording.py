@@ -1,4 +1,4 @@
-"""Internal. Records a demo as one HTML file: the projector's page with everything that it showed."""
+"""Records a demo as one HTML file: the projector's page with everything that it showed."""
 
 import base64
 import json

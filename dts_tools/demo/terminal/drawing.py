@@ -27,7 +27,7 @@ def drawing(
 
 
 def dense_drawing(panels: Sequence[Panel], phrases: Texts, fresh: Collection[tuple[str, str]]) -> RenderableType:
-    """Like `drawing`, but without a line below each panel: its title says how many rows are hidden. Internal."""
+    """Like `drawing`, but without a line below each panel: its title says how many rows are hidden."""
     parts: list[RenderableType] = []
     for panel in panels:
         parts += [

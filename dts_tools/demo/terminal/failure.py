@@ -1,4 +1,4 @@
-"""What a failed demo keeps, so that people can find the cause. Internal."""
+"""What a failed demo keeps, so that people can find the cause."""
 
 import shutil
 import tempfile

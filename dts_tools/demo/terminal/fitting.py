@@ -1,4 +1,4 @@
-"""Internal. Shortens a step of a demo until it fits on the screen, and says what was left out."""
+"""Shortens a step of a demo until it fits on the screen, and says what was left out."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Internal. Chooses what `dts look` shows, and shortens it to one screen."""
+"""Chooses what `dts look` shows, and shortens it to one screen."""
 
 from collections.abc import Sequence
 from dataclasses import replace

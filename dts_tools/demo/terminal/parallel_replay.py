@@ -1,4 +1,4 @@
-"""Replays several stages side by side, each in its own process, and prints them in order. Internal."""
+"""Replays several stages side by side, each in its own process, and prints them in order."""
 
 import ctypes
 import multiprocessing

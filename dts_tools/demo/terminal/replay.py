@@ -129,7 +129,7 @@ class StageReplay(QuietListener):
 
 
 def replay_stage(spec: StageSpec, scenario: Scenario, language: str, console: Console) -> ReplayResult:
-    """Replay one stage in this process. Raises LabError. Internal."""
+    """Replay one stage in this process. Raises LabError."""
     return StageReplay(spec, scenario, language, console).run()
 
 

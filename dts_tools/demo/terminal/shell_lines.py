@@ -1,4 +1,4 @@
-"""Internal. Breaks a long command into lines that a shell still reads as that command."""
+"""Breaks a long command into lines that a shell still reads as that command."""
 
 from rich.cells import cell_len, chop_cells
 

@@ -1,4 +1,4 @@
-"""Checks that a task which needs an approval starts only with one: I25. Internal.
+"""Checks that a task which needs an approval starts only with one: I25.
 
 One approval covers the automatic retries. The approvals of 0.5.0 don't record a role, so theirs is not checked.
 """

@@ -1,4 +1,4 @@
-"""Checks that what runs is what was approved: I47 and I48. Internal.
+"""Checks that what runs is what was approved: I47 and I48.
 
 It sees only the runs in Redis, and only decisions that record their rule, which those before 0.16.0 don't.
 """

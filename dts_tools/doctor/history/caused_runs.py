@@ -1,4 +1,4 @@
-"""Checks that a step starts one child run, and the end of a run one run of each follower: I35 and I36. Internal."""
+"""Checks that a step starts one child run, and the end of a run one run of each follower: I35 and I36."""
 
 from collections.abc import Iterator
 from functools import lru_cache

@@ -1,4 +1,4 @@
-"""Checks that progress comes from a running attempt, and reaches the next one: I49. Internal."""
+"""Checks that progress comes from a running attempt, and reaches the next one: I49."""
 
 from collections.abc import Iterator
 

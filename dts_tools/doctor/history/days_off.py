@@ -1,4 +1,4 @@
-"""Checks that a schedule runs on no day that its calendar skips, and moves runs to the right day: I27. Internal.
+"""Checks that a schedule runs on no day that its calendar skips, and moves runs to the right day: I27.
 
 I16 compares all times with those that the scheduler's own code computes. This check reads the stored calendar itself,
 so that a mistake in that code can't hide here, too.

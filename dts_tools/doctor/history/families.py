@@ -1,4 +1,4 @@
-"""Checks the tasks that submit each other: I43, I44, and I38 for their budget. Internal.
+"""Checks the tasks that submit each other: I43, I44, and I38 for their budget.
 
 The cancel of a task that had ended is not in its history, so I44 does not see it.
 """

@@ -1,4 +1,4 @@
-"""Checks that the tasks of a step keep to its `atOnce` and `stopAfter`: I31 and I32. Internal."""
+"""Checks that the tasks of a step keep to its `atOnce` and `stopAfter`: I31 and I32."""
 
 import math
 from collections import defaultdict

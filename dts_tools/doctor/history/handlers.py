@@ -1,4 +1,4 @@
-"""Checks that what never began is not undone, and that no rollback is skipped wrongly or silently: I50. Internal.
+"""Checks that what never began is not undone, and that no rollback is skipped wrongly or silently: I50.
 
 For a start, any earlier step counts as the guarded work, and so does a child run that was only opened.
 For a rollback with `undoes`, only those steps count. For a skip, only commands count.

@@ -1,4 +1,4 @@
-"""Checks that one delivery of a webhook starts one run: I28. Internal."""
+"""Checks that one delivery of a webhook starts one run: I28."""
 
 from collections.abc import Iterator
 

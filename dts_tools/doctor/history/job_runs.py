@@ -1,4 +1,4 @@
-"""Checks that each run of a job is what its revision says: I22. Internal.
+"""Checks that each run of a job is what its revision says: I22.
 
 It reads the keys of jobs itself, so that a mistake in the code that builds runs can't hide here, too.
 """

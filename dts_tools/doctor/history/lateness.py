@@ -1,4 +1,4 @@
-"""Checks that a task with `lateAfter` is marked as late if it is, once, and never early: I26. Internal."""
+"""Checks that a task with `lateAfter` is marked as late if it is, once, and never early: I26."""
 
 from collections.abc import Iterator
 

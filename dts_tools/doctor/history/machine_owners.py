@@ -1,4 +1,4 @@
-"""Checks that no task ran on a machine that its project may not use: I42. Internal."""
+"""Checks that no task ran on a machine that its project may not use: I42."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""Checks that the tasks of a machine's run stay on that machine, with the rollout's revisions: I40. Internal."""
+"""Checks that the tasks of a machine's run stay on that machine, with the rollout's revisions: I40."""
 
 from collections.abc import Iterator
 from functools import lru_cache

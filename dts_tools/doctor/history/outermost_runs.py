@@ -1,4 +1,4 @@
-"""Checks that a run keeps to its budget, and does not grow after a cancel: I38 and I39. Internal."""
+"""Checks that a run keeps to its budget, and does not grow after a cancel: I38 and I39."""
 
 import math
 from collections import defaultdict

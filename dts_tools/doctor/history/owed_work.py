@@ -1,4 +1,4 @@
-"""Checks that the work of each failed scheduled run is done, open or closed: I52. Internal.
+"""Checks that the work of each failed scheduled run is done, open or closed: I52.
 
 It starts from the runs in Redis, and reads the records of work itself, so that a mistake in their reader can't hide.
 """

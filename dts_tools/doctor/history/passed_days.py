@@ -1,4 +1,4 @@
-"""Checks that each day that a schedule has passed is done, running, closed or listed: I54. Internal.
+"""Checks that each day that a schedule has passed is done, running, closed or listed: I54.
 
 It covers jobs with a date parameter. It computes the days from the timetable, since the last change of those days, and
 only takes from the schedule's account how far dts claims to have come. A schedule of an earlier release has no account.

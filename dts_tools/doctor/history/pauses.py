@@ -1,4 +1,4 @@
-"""Checks that only people and workflows start a paused job: I53. Internal.
+"""Checks that only people and workflows start a paused job: I53.
 
 It sees the last pauses of each job, the history of each schedule, and the runs that are still in Redis.
 """

@@ -1,4 +1,4 @@
-"""Checks that attempts start no faster than their rates allow: I51. Internal.
+"""Checks that attempts start no faster than their rates allow: I51.
 
 Deleted tasks can hide a violation, but never cause one. Starts on both sides of a restore are not compared, and starts
 before a step of the store's clock are left out.

@@ -127,14 +127,14 @@ class TaskRecordsReader:
         return AvailableAgents(boots, rooms.pop(DEFAULT_PROJECT, 0), slots, refusing, rooms)
 
     def fields(self, key: str, *names: str) -> Sequence[str]:
-        """Return fields of a hash, with '' for missing ones. `key` is without the namespace. Internal."""
+        """Return fields of a hash, with '' for missing ones. `key` is without the namespace."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             pipe.hmget(f"{self._keys.namespace}{key}", names)
             (values,) = pipe.execute(raise_on_error=False)
         return [value or "" for value in values] if isinstance(values, list) else [""] * len(names)
 
     def task_fields(self, task_ids: Sequence[str], names: Sequence[str]) -> list[dict[str, str]]:
-        """Return fields of tasks in Redis or in the archive, with '' for missing ones. Internal."""
+        """Return fields of tasks in Redis or in the archive, with '' for missing ones."""
         found = []
         for part in batches(task_ids, BATCH):
             with redis_errors(), self._redis.pipeline(transaction=False) as pipe:

@@ -1,4 +1,4 @@
-"""The checker's own reading of references, so that a mistake in the code that resolves them can't hide. Internal."""
+"""The checker's own reading of references, so that a mistake in the code that resolves them can't hide."""
 
 import json
 from typing import Any

@@ -21,7 +21,7 @@ def check_results(life: TaskRecords, *, max_lost: int, journaled_until: float) -
 
 
 def check_retry_waits(life: TaskRecords, since: float) -> Iterator[Violation]:
-    """Yield the retries that began before their `retryAt` or `retryAfter`, for failures after `since`. Internal.
+    """Yield the retries that began before their `retryAt` or `retryAfter`, for failures after `since`.
 
     `retryAt` is not compared with `retryDelay`, because older versions waited only a random part of that.
     """

@@ -1,4 +1,4 @@
-"""Checks that a joined agent starts and reports nothing after it was revoked: I21. Internal."""
+"""Checks that a joined agent starts and reports nothing after it was revoked: I21."""
 
 import json
 import math

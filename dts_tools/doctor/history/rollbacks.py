@@ -1,4 +1,4 @@
-"""Checks the steps with `onEach: {reached: STEP}`, and the retries after a rollback: I41. Internal.
+"""Checks the steps with `onEach: {reached: STEP}`, and the retries after a rollback: I41.
 
 It does not look into child runs. For a step with a job, it finds only a rollback on a machine that never had its turn.
 """

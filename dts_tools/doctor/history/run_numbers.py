@@ -1,4 +1,4 @@
-"""Checks the numbers of the runs that Redis has: I37. Internal."""
+"""Checks the numbers of the runs that Redis has: I37."""
 
 from collections.abc import Iterator
 

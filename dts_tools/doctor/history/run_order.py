@@ -1,4 +1,4 @@
-"""Checks that an older run of a job never silently undoes a newer one: I45 and I46. Internal."""
+"""Checks that an older run of a job never silently undoes a newer one: I45 and I46."""
 
 import math
 from collections import defaultdict

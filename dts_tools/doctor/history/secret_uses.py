@@ -1,4 +1,4 @@
-"""Checks by the audit log that a secret was given only to tasks that may have it: I23. Internal.
+"""Checks by the audit log that a secret was given only to tasks that may have it: I23.
 
 For secrets that went to an outdated revision, it checks the first start after a task's last retry, while that
 revision is kept. It leaves out removed jobs.

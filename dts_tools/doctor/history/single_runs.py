@@ -1,4 +1,4 @@
-"""Checks that a job with `once` has at most one run for each piece of work: I55. Internal.
+"""Checks that a job with `once` has at most one run for each piece of work: I55.
 
 It compares the parameters of the runs that are still in Redis, and that were created since `once` has its present
 names. It does not read the records of work, so that a mistake in those can't hide.

@@ -1,4 +1,4 @@
-"""Compares values that are written differently, without the code that converts them. Internal."""
+"""Compares values that are written differently, without the code that converts them."""
 
 import json
 import re

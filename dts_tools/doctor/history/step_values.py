@@ -1,4 +1,4 @@
-"""Checks the items and the values that task-managers have given to steps: I33 and I34. Internal.
+"""Checks the items and the values that task-managers have given to steps: I33 and I34.
 
 It does not use the code that resolves steps. A value that is no longer stored, or was replaced since, proves nothing.
 Encoded values are compared without their marks, so a mark shows as a difference if its task would not decode it.

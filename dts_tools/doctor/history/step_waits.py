@@ -1,4 +1,4 @@
-"""Checks that open steps and held tasks wait only for work that goes on: I2 and I14. Internal."""
+"""Checks that open steps and held tasks wait only for work that goes on: I2 and I14."""
 
 import math
 from collections.abc import Iterator

@@ -21,7 +21,7 @@ def check_transitions(life: TaskRecords, holds: Sequence[HoldPeriod] = ()) -> It
 
 
 def check_step_transitions(life: TaskRecords) -> Iterator[Violation]:
-    """Yield the changes that are allowed only for another kind of task. Internal."""
+    """Yield the changes that are allowed only for another kind of task."""
     for seen, entry in _wrong_for_kind(life.stored, life.entries) if life.stored else ():
         yield Violation(I3, life.task_id, seen, (entry.raw,))
 

@@ -1,4 +1,4 @@
-"""Checks the guards that depend on a task's job, its workflow and its trust: I29, I30, and a part of I25. Internal.
+"""Checks the guards that depend on a task's job, its workflow and its trust: I29, I30, and a part of I25.
 
 What is no longer stored proves nothing. Tasks of 0.5.0 are never trusted, so I29 leaves them out.
 

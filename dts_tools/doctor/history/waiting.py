@@ -1,4 +1,4 @@
-"""Checks that attempts with `onAgentLost: wait` are not released while they may still run: I20. Internal."""
+"""Checks that attempts with `onAgentLost: wait` are not released while they may still run: I20."""
 
 from collections.abc import Iterator
 

@@ -1,1 +1,1 @@
-"""The command-line clients that dts names in its output, and the launchers that put them on PATH. Internal."""
+"""The command-line clients that dts names in its output, and the launchers that put them on PATH."""

@@ -1,4 +1,4 @@
-"""Counts the tasks and schedules of a cluster, so that `dts down` can say what it deletes. Internal."""
+"""Counts the tasks and schedules of a cluster, so that `dts down` can say what it deletes."""
 
 from dataclasses import dataclass
 

@@ -45,7 +45,7 @@ class ClusterGuard:
 
 @contextlib.contextmanager
 def temporary_home() -> Iterator[Path]:
-    """Create a private directory for the block. Afterwards, stop what runs there and delete it. Internal.
+    """Create a private directory for the block. Afterwards, stop what runs there and delete it.
 
     If this process is killed, or a Ctrl-C interrupts the removal, a guard finishes it.
     """

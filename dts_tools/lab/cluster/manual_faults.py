@@ -1,4 +1,4 @@
-"""Internal. Lists the faults that people cause during a demo, so that the demo can distinguish them from crashes."""
+"""Lists the faults that people cause during a demo, so that the demo can distinguish them from crashes."""
 
 import fcntl
 from collections.abc import Iterator

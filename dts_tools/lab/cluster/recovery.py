@@ -1,4 +1,4 @@
-"""Lets a new cluster continue with the data of an earlier one, also after a crash. Internal."""
+"""Lets a new cluster continue with the data of an earlier one, also after a crash."""
 
 from dts_tools.lab.cluster import launch
 from dts_tools.lab.cluster.teardown import TeardownResult, end_processes

@@ -44,7 +44,7 @@ def tear_down(home: Home, *, keep_data: bool = False, owner: int | None = None) 
 
 
 def discard(temporary: Path) -> None:
-    """Stop whatever runs in a temporary home, then delete it with all its files. Internal."""
+    """Stop whatever runs in a temporary home, then delete it with all its files."""
     from common.executors.directory import remove_dangling_links, remove_directory
 
     with contextlib.suppress(FileNotFoundError):

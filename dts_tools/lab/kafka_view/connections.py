@@ -1,4 +1,4 @@
-"""Internal. Connections to Kafka that create no topic and send no message."""
+"""Connections to Kafka that create no topic and send no message."""
 
 from collections.abc import Sequence
 

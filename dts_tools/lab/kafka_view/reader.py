@@ -1,4 +1,4 @@
-"""Internal. Reads the partitions of the bus: their offsets, and a few messages of each."""
+"""Reads the partitions of the bus: their offsets, and a few messages of each."""
 
 import time
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Internal. Describes a message of the bus in one short line. Output and results are left out: they may be secret."""
+"""Describes a message of the bus in one short line. Output and results are left out: they may be secret."""
 
 from collections.abc import Sequence
 

@@ -1,1 +1,1 @@
-"""Internal. The screen of `dts diff`: what a stage adds, and what it costs."""
+"""The screen of `dts diff`: what a stage adds, and what it costs."""

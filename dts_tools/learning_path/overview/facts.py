@@ -1,4 +1,4 @@
-"""Internal. Derives the design of a built-in stage from its processes, and from the guarantees that its demo checks."""
+"""Derives the design of a built-in stage from its processes, and from the guarantees that its demo checks."""
 
 from collections import Counter
 

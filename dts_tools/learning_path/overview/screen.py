@@ -1,4 +1,4 @@
-"""Internal. Lays out two built-in stages side by side, for a terminal of 80 columns and 24 lines."""
+"""Lays out two built-in stages side by side, for a terminal of 80 columns and 24 lines."""
 
 from collections.abc import Iterator
 from itertools import zip_longest

@@ -1,4 +1,4 @@
-"""Corrects what an executor returns, because executors of other packages may return anything. Internal."""
+"""Corrects what an executor returns, because executors of other packages may return anything."""
 
 from dataclasses import replace
 from reprlib import Repr

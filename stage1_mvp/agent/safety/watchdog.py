@@ -1,4 +1,4 @@
-"""Watchdog: enforces the time limit of tasks with a custom executor. Built-in executors do that themselves. Internal.
+"""Watchdog: enforces the time limit of tasks with a custom executor. Built-in executors do that themselves.
 
 1. At the time limit, the watchdog sets `cancelled`.
 2. If the executor still runs DTS_GRACE + ESCALATION_DELAY seconds later, it raises Interrupted in that thread.

@@ -138,7 +138,7 @@ class BootRecovery(Service):
         return IDLE_INTERVAL
 
     def read_unreported_results(self) -> list[FinishedAttempt]:
-        """Internal. Return the unsent results that earlier runs of the agent left on disk. Thread-safe."""
+        """Return the unsent results that earlier runs of the agent left on disk. Thread-safe."""
         try:
             return [] if self.done.is_set() else self._spool.read_unreported_results()
         except OSError:

@@ -61,7 +61,7 @@ class TunedAttempts(RunningAttempts):
             return self._free_slots(slots)
 
     def expect_short_attempts(self) -> None:
-        """Internal. Announce that the attempts that are added next will probably be short.
+        """Announce that the attempts that are added next will probably be short.
 
         The next `wait_for_free_slots` then waits up to SHORT_ATTEMPTS_TIMEOUT seconds for those attempts to end.
         """
@@ -69,7 +69,7 @@ class TunedAttempts(RunningAttempts):
             self._slots_expected_free_soon = self._free_slots(self._slots)
 
     def has_capacity_for(self, count: int) -> bool:
-        """Internal. Return whether `count` further attempts may start even if no result is stored until then."""
+        """Return whether `count` further attempts may start even if no result is stored until then."""
         return len(self._in_flight) + count <= MAX_IN_FLIGHT_PER_SLOT * self._slots
 
     def _wake_sleeping_services(self) -> None:

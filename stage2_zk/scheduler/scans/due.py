@@ -1,4 +1,4 @@
-"""DueTaskScans: the promotion and expiry scans of a leader. Internal."""
+"""DueTaskScans: the promotion and expiry scans of a leader."""
 
 from common.process.service import Service
 

@@ -28,7 +28,7 @@ URGENT_BATCH_INTERVAL = 0.1
 
 
 class ParkedTaskScan(Service):
-    """Checks each wait queue by its first task, so the number of tasks does not matter. Internal."""
+    """Checks each wait queue by its first task, so the number of tasks does not matter."""
 
     name = "parked"
 

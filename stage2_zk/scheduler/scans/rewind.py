@@ -1,4 +1,4 @@
-"""ClockJumpCorrector: keeps schedules running after the store's clock was set back. Internal.
+"""ClockJumpCorrector: keeps schedules running after the store's clock was set back.
 
 Each schedule stores a time `last`, up to which it has handled all its scheduled times. If the clock goes back from
 12:00 to 9:00, the schedule would not run for three hours. To rewind it is to set `last` back to 9:00.

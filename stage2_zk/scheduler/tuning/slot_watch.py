@@ -1,4 +1,4 @@
-"""SlotWatch: finds the agents whose tasks have to be counted again, and waits until a slot may be free. Internal."""
+"""SlotWatch: finds the agents whose tasks have to be counted again, and waits until a slot may be free."""
 
 from collections.abc import Sequence
 from itertools import chain, islice

@@ -1,4 +1,4 @@
-"""Internal. BoundedCalls: a server that hangs holds only a few requests of the API, and only for a short time."""
+"""BoundedCalls: a server that hangs holds only a few requests of the API, and only for a short time."""
 
 import threading
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Internal. Why a login fails, and the problem that the API answers with."""
+"""Why a login fails, and the problem that the API answers with."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Internal. The names of people in the audit log and in `startedBy`, and how to tell whether two callers are the same.
+"""The names of people in the audit log and in `startedBy`, and how to tell whether two callers are the same.
 
 A person is a provider's issuer and subject. Their name, like `alice~3f9a1c0b2d4e5f60`, is a readable part and a hash of
 these two. People may be able to choose the readable part, so only the hash identifies them. No token's name has a `~`.

@@ -1,4 +1,4 @@
-"""Internal. The Redis keys of logins. All of them expire, and backups leave them out."""
+"""The Redis keys of logins. All of them expire, and backups leave them out."""
 
 from common.store.keys import Keys
 

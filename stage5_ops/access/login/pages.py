@@ -1,4 +1,4 @@
-"""Internal. The login in a browser: the authorization code flow, with PKCE, state and nonce.
+"""The login in a browser: the authorization code flow, with PKCE, state and nonce.
 
 The server stores nothing until a person has proved who they are. What it must remember meanwhile is in a signed cookie.
 """

@@ -1,4 +1,4 @@
-"""Internal. How the roles of a person's groups add up, and how sessions and answers show them."""
+"""How the roles of a person's groups add up, and how sessions and answers show them."""
 
 from collections.abc import Iterable, Sequence
 

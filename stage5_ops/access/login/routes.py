@@ -1,4 +1,4 @@
-"""Internal. Logins and sessions in the REST API."""
+"""Logins and sessions in the REST API."""
 
 from stage5_ops.access.login.device.routes import DEVICE_ROUTES
 from stage5_ops.access.login.sessions.routes import SESSION_ROUTES

@@ -1,4 +1,4 @@
-"""Internal. SessionStore: sessions in Redis. It stores the hash of each secret, never the secret."""
+"""SessionStore: sessions in Redis. It stores the hash of each secret, never the secret."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Gives all refusals of one secret the same command, because each `--job` replaces the earlier jobs. Internal."""
+"""Gives all refusals of one secret the same command, because each `--job` replaces the earlier jobs."""
 
 import shlex
 from collections.abc import Mapping, Sequence

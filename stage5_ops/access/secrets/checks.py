@@ -1,4 +1,4 @@
-"""Checks who may use a secret: when a task is submitted, and again at the start gate. Internal."""
+"""Checks who may use a secret: when a task is submitted, and again at the start gate."""
 
 import json
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,4 @@
-"""`dts secret set`, `allow`, `list`, `remove`, `rotate-key` and `new-key`. Internal."""
+"""`dts secret set`, `allow`, `list`, `remove`, `rotate-key` and `new-key`."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path

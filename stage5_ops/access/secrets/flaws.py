@@ -1,4 +1,4 @@
-"""Finds and removes what copying and editors add to a value. Nobody can look at it once it is stored. Internal."""
+"""Finds and removes what copying and editors add to a value. Nobody can look at it once it is stored."""
 
 import re
 import string

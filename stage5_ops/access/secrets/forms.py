@@ -1,4 +1,4 @@
-"""The forms in which programs print a secret: as it is, in parts, line by line, escaped, or in base64. Internal."""
+"""The forms in which programs print a secret: as it is, in parts, line by line, escaped, or in base64."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""SecretGate: the part of the start gate that gives a task its secrets, or fails it. Internal.
+"""SecretGate: the part of the start gate that gives a task its secrets, or fails it.
 
 Before an agent starts an attempt, it asks the start gate. The answer for each attempt is a Grant, with the task's
 fields.

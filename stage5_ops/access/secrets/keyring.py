@@ -1,4 +1,4 @@
-"""Keyring: the keys of one task-manager, and which of them the store uses. Internal."""
+"""Keyring: the keys of one task-manager, and which of them the store uses."""
 
 import logging
 from contextlib import suppress

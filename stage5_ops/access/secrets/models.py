@@ -1,4 +1,4 @@
-"""What an admin may store as a secret, and the documents that describe one. None has a value. Internal."""
+"""What an admin may store as a secret, and the documents that describe one. None has a value."""
 
 import re
 from collections.abc import Mapping

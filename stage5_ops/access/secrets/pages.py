@@ -1,4 +1,4 @@
-"""Secrets in the console. A value is never put into a page, not even into a form that was refused. Internal."""
+"""Secrets in the console. A value is never put into a page, not even into a form that was refused."""
 
 import re
 from collections.abc import Mapping

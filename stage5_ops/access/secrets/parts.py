@@ -1,4 +1,4 @@
-"""Finds the confidential parts of a value that is JSON, a URL, a connection string or a file. Internal.
+"""Finds the confidential parts of a value that is JSON, a URL, a connection string or a file.
 
 The other parts, like hosts and user names, also occur in ordinary output.
 """

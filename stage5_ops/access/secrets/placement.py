@@ -1,4 +1,4 @@
-"""Lets the scheduler give a task only to agents that may have its secrets. Internal."""
+"""Lets the scheduler give a task only to agents that may have its secrets."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Rotates the key of the secrets while the system runs. Internal.
+"""Rotates the key of the secrets while the system runs.
 
 1. A new key is added to the key file, and noted in the store as `next`.
 2. When every running task-manager has it, and in a cluster two members, it becomes `current`: new values use it.

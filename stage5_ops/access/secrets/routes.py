@@ -1,4 +1,4 @@
-"""Secrets in the REST API. Internal."""
+"""Secrets in the REST API."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

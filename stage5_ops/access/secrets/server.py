@@ -1,4 +1,4 @@
-"""The key file of `dts server`. Internal.
+"""The key file of `dts server`.
 
 It has no fingerprint in the store, unlike the server's other keys: it changes while servers run, and its loss must not
 stop them.

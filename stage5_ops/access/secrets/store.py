@@ -1,4 +1,4 @@
-"""SecretStore: the encrypted secrets in Redis, and who may use them. It needs no key. Internal."""
+"""SecretStore: the encrypted secrets in Redis, and who may use them. It needs no key."""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Whether a value may travel on the connection of an HTTP request. Internal."""
+"""Whether a value may travel on the connection of an HTTP request."""
 
 import re
 from collections.abc import Iterable, Mapping

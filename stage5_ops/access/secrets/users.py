@@ -1,4 +1,4 @@
-"""Finds the jobs and schedules that name a secret. Internal."""
+"""Finds the jobs and schedules that name a secret."""
 
 import json
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Vault: stores and decrypts the values of secrets, in a task-manager. Internal."""
+"""Vault: stores and decrypts the values of secrets, in a task-manager."""
 
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -56,7 +56,7 @@ class _Failure(NamedTuple):
 
 
 class TokenCache(StoredTokens):
-    """Internal. Thread-safe; its threads end with their calls."""
+    """Thread-safe; its threads end with their calls."""
 
     def __init__(self, service: TaskService, clock: Clock) -> None:
         self._service = StoreTokens.on(service)

@@ -1,4 +1,4 @@
-"""Internal: `dts token` without an API. It is apart from places.py, because only this needs a Redis client."""
+"""`dts token` without an API. It is apart from places.py, because only this needs a Redis client."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager

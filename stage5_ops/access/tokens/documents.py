@@ -1,4 +1,4 @@
-"""The JSON objects that the operations on tokens return. Internal."""
+"""The JSON objects that the operations on tokens return."""
 
 from typing import Annotated, NotRequired, TypedDict
 

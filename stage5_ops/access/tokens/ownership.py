@@ -1,4 +1,4 @@
-"""Internal. Which tokens an admin may make and manage. A token's rights say whose it is, never its name."""
+"""Which tokens an admin may make and manage. A token's rights say whose it is, never its name."""
 
 from collections.abc import Container, Sequence
 

@@ -1,1 +1,1 @@
-"""Internal. The agent's side of artifacts: collecting, the spool, uploads, and downloads for $TASK_NEEDS."""
+"""The agent's side of artifacts: collecting, the spool, uploads, and downloads for $TASK_NEEDS."""

@@ -1,4 +1,4 @@
-"""Internal. Collector: moves or copies the files in $TASK_ARTIFACTS to the spool.
+"""Collector: moves or copies the files in $TASK_ARTIFACTS to the spool.
 
 The agent may be root, and the directory another user's. So everything is opened by descriptors without following
 links, and is judged after it was opened.

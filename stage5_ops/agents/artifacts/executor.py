@@ -1,4 +1,4 @@
-"""Internal. ArtifactsExecutor: gives a task $TASK_ARTIFACTS, and moves what it leaves there to the spool."""
+"""ArtifactsExecutor: gives a task $TASK_ARTIFACTS, and moves what it leaves there to the spool."""
 
 import os
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Internal. Lets a direct agent get the logs of needed tasks that have left Redis."""
+"""Lets a direct agent get the logs of needed tasks that have left Redis."""
 
 from functools import partial
 

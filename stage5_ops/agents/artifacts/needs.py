@@ -1,4 +1,4 @@
-"""Internal. NeededArtifacts: downloads the files of needed tasks to $TASK_NEEDS/NAME/artifacts/."""
+"""NeededArtifacts: downloads the files of needed tasks to $TASK_NEEDS/NAME/artifacts/."""
 
 import hashlib
 from base64 import b64decode

@@ -1,4 +1,4 @@
-"""Internal. ArtifactSpool: keeps the files of attempts on the agent's disk until the server has them.
+"""ArtifactSpool: keeps the files of attempts on the agent's disk until the server has them.
 
 An attempt has one file in `<spool>/<boot>/`: its stream, its list as JSON, and the length of the stream in 8 bytes. A
 boot locks its folder, and takes over the files in folders that are not locked.

@@ -1,4 +1,4 @@
-"""Internal. Uploader: sends the spooled files to the server, on its own thread and connections."""
+"""Uploader: sends the spooled files to the server, on its own thread and connections."""
 
 import hashlib
 import logging

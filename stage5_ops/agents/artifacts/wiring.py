@@ -1,4 +1,4 @@
-"""Internal. Builds artifacts into an agent of stage 5, direct or joined."""
+"""Builds artifacts into an agent of stage 5, direct or joined."""
 
 from functools import partial
 

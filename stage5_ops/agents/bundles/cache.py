@@ -1,4 +1,4 @@
-"""Internal. BundleCache: the packed bundles that an agent has used last."""
+"""BundleCache: the packed bundles that an agent has used last."""
 
 import logging
 import os

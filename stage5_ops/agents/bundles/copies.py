@@ -1,4 +1,4 @@
-"""Internal. Unpacks a bundle into a directory for one attempt, and deletes that copy."""
+"""Unpacks a bundle into a directory for one attempt, and deletes that copy."""
 
 # Each attempt uses this for each file, and texts take a fraction of the time of paths.
 # ruff: noqa: PTH103, PTH108

@@ -1,4 +1,4 @@
-"""Internal. Download: fetches the bundle of one attempt, and waits while the server or its archive is unavailable."""
+"""Download: fetches the bundle of one attempt, and waits while the server or its archive is unavailable."""
 
 import logging
 import threading

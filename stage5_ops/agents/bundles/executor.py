@@ -1,4 +1,4 @@
-"""Internal. FilesExecutor: gives each attempt a private copy of its `files`."""
+"""FilesExecutor: gives each attempt a private copy of its `files`."""
 
 import errno
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Internal. Builds `files` into an agent of stage 5, direct or joined."""
+"""Builds `files` into an agent of stage 5, direct or joined."""
 
 from common.features.upgrades.versions import FILES
 from stage1_mvp.agent.process import AgentProcess

@@ -1,4 +1,4 @@
-"""Names memory in the error of an attempt during which the kernel killed a process of the container. Internal.
+"""Names memory in the error of an attempt during which the kernel killed a process of the container.
 
 The kernel only counts its kills, and only root can read whose process it was. So the error says what happened while the
 attempt ran, and the reason, the exit code and the retries stay as they are.

@@ -1,4 +1,4 @@
-"""Fits an agent of stage 5, direct or joined, to the limits of its container or service. Internal."""
+"""Fits an agent of stage 5, direct or joined, to the limits of its container or service."""
 
 import logging
 import os

@@ -1,1 +1,1 @@
-"""Tasks that bring their dependencies: uv builds an environment for each PEP 723 header or project. Internal."""
+"""Tasks that bring their dependencies: uv builds an environment for each PEP 723 header or project."""

@@ -1,4 +1,4 @@
-"""Builder: chooses the Python for a header or a project, and lets uv install its packages, for one user. Internal."""
+"""Builder: chooses the Python for a header or a project, and lets uv install its packages, for one user."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Removes unused environments, unfinished builds of killed agents, and old caches of uv. Internal."""
+"""Removes unused environments, unfinished builds of killed agents, and old caches of uv."""
 
 import logging
 import time

@@ -1,4 +1,4 @@
-"""Environments: the folder with the virtual environments and uv's cache of one user. Internal.
+"""Environments: the folder with the virtual environments and uv's cache of one user.
 
 <uid>/KEY           a link to KEY.RANDOM; it is made last, so no task gets an unfinished environment
 <uid>/KEY.RANDOM/   has `venv`, and `tmp` while uv runs; if it is read-only, also its `fingerprint`

@@ -1,4 +1,4 @@
-"""DependenciesExecutor: runs a task in the environment that its header or its project asks for. Internal."""
+"""DependenciesExecutor: runs a task in the environment that its header or its project asks for."""
 
 import re
 import threading

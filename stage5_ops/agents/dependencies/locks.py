@@ -1,4 +1,4 @@
-"""Locks on files, between threads and between agents that share a work directory. Internal.
+"""Locks on files, between threads and between agents that share a work directory.
 
 The kernel releases them when their process dies.
 """

@@ -1,4 +1,4 @@
-"""Rewrites the pyproject.toml and the lock of a project for uv. Internal.
+"""Rewrites the pyproject.toml and the lock of a project for uv.
 
 They lose `dts-client`, because the agent has the client, and a stranger can own that name on an index.
 """

@@ -1,4 +1,4 @@
-"""The files and the commands with which uv installs the dependencies of a project. Internal."""
+"""The files and the commands with which uv installs the dependencies of a project."""
 
 import io
 import re

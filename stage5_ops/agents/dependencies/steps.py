@@ -1,4 +1,4 @@
-"""BuildSteps: runs the programs of a build with the user, time limit and cancellation of an attempt. Internal.
+"""BuildSteps: runs the programs of a build with the user, time limit and cancellation of an attempt.
 
 The agent's limits for memory and processes apply to a build, but those of the task don't.
 """

@@ -1,4 +1,4 @@
-"""The JSON objects that the operations of enrollment return. Internal."""
+"""The JSON objects that the operations of enrollment return."""
 
 from typing import Annotated, NotRequired, TypedDict
 

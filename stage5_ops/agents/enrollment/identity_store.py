@@ -1,4 +1,4 @@
-"""Identities: which credential belongs to which joined agent. The store has only hashes of credentials. Internal."""
+"""Identities: which credential belongs to which joined agent. The store has only hashes of credentials."""
 
 import json
 from collections.abc import Mapping, Sequence

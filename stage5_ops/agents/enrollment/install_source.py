@@ -1,4 +1,4 @@
-"""Where a new machine gets dts, which is not on PyPI: from where the server got it. Internal."""
+"""Where a new machine gets dts, which is not on PyPI: from where the server got it."""
 
 import json
 import shlex

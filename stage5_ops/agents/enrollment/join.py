@@ -1,4 +1,4 @@
-"""`POST /agent/v1/join`: an agent exchanges a join token for a name. See `dts docs agent-protocol`. Internal."""
+"""`POST /agent/v1/join`: an agent exchanges a join token for a name. See `dts docs agent-protocol`."""
 
 from pydantic import ConfigDict, Field
 

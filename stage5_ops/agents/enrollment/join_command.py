@@ -1,4 +1,4 @@
-"""The command that joins a machine: which address it names, and why that may not work. Internal."""
+"""The command that joins a machine: which address it names, and why that may not work."""
 
 import re
 import shlex

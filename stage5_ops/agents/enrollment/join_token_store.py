@@ -1,4 +1,4 @@
-"""JoinTokens: join tokens in Redis. It stores the hash of each secret, never the secret. Internal."""
+"""JoinTokens: join tokens in Redis. It stores the hash of each secret, never the secret."""
 
 import json
 from contextlib import suppress

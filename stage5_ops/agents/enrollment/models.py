@@ -1,4 +1,4 @@
-"""What an admin can ask of join tokens and labels. The REST API, console and commands check it here. Internal."""
+"""What an admin can ask of join tokens and labels. The REST API, console and commands check it here."""
 
 from collections.abc import Collection
 from typing import Annotated, Self

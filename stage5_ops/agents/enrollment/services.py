@@ -1,4 +1,4 @@
-"""The background service of every task-manager that forgets revoked agents. Internal."""
+"""The background service of every task-manager that forgets revoked agents."""
 
 import logging
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The text of a join token: `dts_join_<secret>`, then `.<fingerprint>` if the server has a CA of its own. Internal.
+"""The text of a join token: `dts_join_<secret>`, then `.<fingerprint>` if the server has a CA of its own.
 
 The token of a further server begins with `dts_server_`. Agents load this module, so it imports nothing heavy.
 """

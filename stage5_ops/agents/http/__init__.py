@@ -1,1 +1,1 @@
-"""Runs the tasks with `http`. The agent only starts `program/`, which makes the call. Internal."""
+"""Runs the tasks with `http`. The agent only starts `program/`, which makes the call."""

@@ -1,4 +1,4 @@
-"""HttpExecutor: starts the program that calls a task's URL, with the task's user, sandbox and limits. Internal."""
+"""HttpExecutor: starts the program that calls a task's URL, with the task's user, sandbox and limits."""
 
 import json
 import os

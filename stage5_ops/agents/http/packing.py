@@ -1,4 +1,4 @@
-"""Packs the program into one file, because a task's user or sandbox may not see where dts is installed. Internal."""
+"""Packs the program into one file, because a task's user or sandbox may not see where dts is installed."""
 
 import io
 import zipfile

@@ -1,4 +1,4 @@
-"""Builds the field `http` into an agent of stage 5, direct or joined. Internal."""
+"""Builds the field `http` into an agent of stage 5, direct or joined."""
 
 from common.executors.lookup import custom_types
 from common.features.stage5.fields import EXPECT_TEXT

@@ -1,4 +1,4 @@
-"""ServerAddress: the URL of a server, the proxy on the way to it, and the CA that it must have. Internal."""
+"""ServerAddress: the URL of a server, the proxy on the way to it, and the CA that it must have."""
 
 import contextlib
 import hashlib

@@ -1,4 +1,4 @@
-"""GatewayBackend: gives an agent its lease, its permissions and its tasks' needs from its server. Internal."""
+"""GatewayBackend: gives an agent its lease, its permissions and its tasks' needs from its server."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""AgentDirectory: the data directory of a joined agent. Internal.
+"""AgentDirectory: the data directory of a joined agent.
 
 identity/credential      the agent's only secret
 identity/server.json     its server, its id, and the CA that it trusts; written after it has joined

@@ -1,4 +1,4 @@
-"""HttpConnection: one keep-alive connection to one of the servers, with time limits that also cover DNS. Internal.
+"""HttpConnection: one keep-alive connection to one of the servers, with time limits that also cover DNS.
 
 It uses http.client, because urllib3 would add a tenth to the memory of an agent.
 """

@@ -1,4 +1,4 @@
-"""Enrolls this machine at a server, with a join token. Internal."""
+"""Enrolls this machine at a server, with a join token."""
 
 import logging
 import threading

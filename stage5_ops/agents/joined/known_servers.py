@@ -1,4 +1,4 @@
-"""KnownServers: the addresses with which an agent has joined, and those that it has learned since. Internal."""
+"""KnownServers: the addresses with which an agent has joined, and those that it has learned since."""
 
 import logging
 from collections.abc import Mapping, Sequence

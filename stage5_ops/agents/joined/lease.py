@@ -1,4 +1,4 @@
-"""GatewayLeases: keeps the lease of a joined agent at its server, which decides how long it lasts. Internal."""
+"""GatewayLeases: keeps the lease of a joined agent at its server, which decides how long it lasts."""
 
 import contextlib
 import json

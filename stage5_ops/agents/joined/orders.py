@@ -1,4 +1,4 @@
-"""A joined agent polls the server for its desired state, and brings its attempts in line with it. Internal."""
+"""A joined agent polls the server for its desired state, and brings its attempts in line with it."""
 
 import logging
 import threading

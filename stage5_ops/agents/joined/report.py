@@ -1,4 +1,4 @@
-"""GatewayReport: sends output and results to the server, in requests that proxies let through. Internal."""
+"""GatewayReport: sends output and results to the server, in requests that proxies let through."""
 
 import contextlib
 import logging

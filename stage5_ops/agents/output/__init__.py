@@ -1,1 +1,1 @@
-"""Lets the agents of a large fleet send output in batches while nobody reads it. Internal."""
+"""Lets the agents of a large fleet send output in batches while nobody reads it."""

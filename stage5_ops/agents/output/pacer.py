@@ -1,4 +1,4 @@
-"""OutputPacer: lets output wait while nobody watches it, so that a large fleet sends few requests. Internal."""
+"""OutputPacer: lets output wait while nobody watches it, so that a large fleet sends few requests."""
 
 import random
 from collections.abc import Callable, Sequence

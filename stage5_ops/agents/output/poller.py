@@ -1,4 +1,4 @@
-"""PacePoller: reads a direct agent's pace from the store. A joined agent gets its pace from the server. Internal."""
+"""PacePoller: reads a direct agent's pace from the store. A joined agent gets its pace from the server."""
 
 from collections.abc import Sequence
 

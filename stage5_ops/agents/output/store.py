@@ -1,4 +1,4 @@
-"""PaceStore: counts the direct agents that have output, and finds out whose output is read. Internal."""
+"""PaceStore: counts the direct agents that have output, and finds out whose output is read."""
 
 from typing import NamedTuple
 

@@ -1,1 +1,1 @@
-"""Giving and lending machines to projects (docs/projects.md). Internal."""
+"""Giving and lending machines to projects (docs/projects.md)."""

@@ -1,4 +1,4 @@
-"""Machines: changes who owns a machine, and who has borrowed it. Internal."""
+"""Machines: changes who owns a machine, and who has borrowed it."""
 
 from typing import Literal
 

@@ -1,1 +1,1 @@
-"""What the server stores about joined agents that are alive. Internal."""
+"""What the server stores about joined agents that are alive."""

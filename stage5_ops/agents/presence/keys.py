@@ -1,4 +1,4 @@
-"""The Redis keys of joined agents. Internal."""
+"""The Redis keys of joined agents."""
 
 from common.store.keys import Keys
 

@@ -1,1 +1,1 @@
-"""Untrusted tasks: an agent refuses them, or runs them in a sandbox of bubblewrap (docs/sandbox.md). Internal."""
+"""Untrusted tasks: an agent refuses them, or runs them in a sandbox of bubblewrap (docs/sandbox.md)."""

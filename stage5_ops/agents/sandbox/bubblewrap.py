@@ -1,4 +1,4 @@
-"""Bubblewrap: starts the commands of one user in sandboxes. Internal.
+"""Bubblewrap: starts the commands of one user in sandboxes.
 
     agent  →  bwrap, outside  →  sh, the sandbox's pid 1  →  the task
 

@@ -1,4 +1,4 @@
-"""Keeps the credentials of a machine's owner from its guests, also from the builds of their packages. Internal."""
+"""Keeps the credentials of a machine's owner from its guests, also from the builds of their packages."""
 
 import re
 from collections.abc import Mapping

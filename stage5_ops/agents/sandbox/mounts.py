@@ -1,4 +1,4 @@
-"""Mounts: the file system of one sandbox, as options of bubblewrap. Internal.
+"""Mounts: the file system of one sandbox, as options of bubblewrap.
 
 It begins empty. Each path is mounted where it really is, and the links that lead to it are made again. So no file has
 a second path that could be forgotten when it is hidden.

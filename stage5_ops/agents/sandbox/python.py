@@ -1,4 +1,4 @@
-"""The files that a Python needs in a sandbox, without the home or project around them. Internal."""
+"""The files that a Python needs in a sandbox, without the home or project around them."""
 
 import json
 import subprocess

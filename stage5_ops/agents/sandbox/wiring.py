@@ -1,4 +1,4 @@
-"""Builds DTS_UNTRUSTED and the field `sandbox` into an agent of stage 5, direct or joined. Internal."""
+"""Builds DTS_UNTRUSTED and the field `sandbox` into an agent of stage 5, direct or joined."""
 
 import logging
 from dataclasses import dataclass, replace

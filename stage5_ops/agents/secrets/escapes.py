@@ -1,4 +1,4 @@
-"""Escapes: finds a secret in which any of the special characters are escaped, each in any way. Internal.
+"""Escapes: finds a secret in which any of the special characters are escaped, each in any way.
 
 All spellings of its first characters are searched as seeds. The rest is compared character by character.
 """

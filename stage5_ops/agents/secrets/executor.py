@@ -1,4 +1,4 @@
-"""SecretsExecutor: gives a task its secrets, and masks them in all that the task reports. Internal."""
+"""SecretsExecutor: gives a task its secrets, and masks them in all that the task reports."""
 
 import logging
 import traceback

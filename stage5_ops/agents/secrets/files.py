@@ -1,4 +1,4 @@
-"""The files of `secretFiles`: private to the task's user, in memory if possible, and gone after the attempt. Internal.
+"""The files of `secretFiles`: private to the task's user, in memory if possible, and gone after the attempt.
 
 Each attempt has a directory, which its agent locks. So any later boot can recognize those that a dead agent has left.
 """

@@ -1,4 +1,4 @@
-"""LeakFinder: notices the secrets of a task in the files that it leaves. Internal."""
+"""LeakFinder: notices the secrets of a task in the files that it leaves."""
 
 from functools import cached_property
 

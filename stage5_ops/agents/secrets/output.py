@@ -1,4 +1,4 @@
-"""MaskedOutput: replaces secrets in a task's output with ***, however the output is split into writes. Internal."""
+"""MaskedOutput: replaces secrets in a task's output with ***, however the output is split into writes."""
 
 from collections.abc import Collection, Iterable
 

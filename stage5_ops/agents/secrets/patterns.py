@@ -1,4 +1,4 @@
-"""Patterns: finds many byte strings at once, and the beginning of one at the end of a text. Internal."""
+"""Patterns: finds many byte strings at once, and the beginning of one at the end of a text."""
 
 from bisect import bisect_right
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Pieces: finds what is left of a secret in a line that was wrapped or shortened. Internal.
+"""Pieces: finds what is left of a secret in a line that was wrapped or shortened.
 
 A few bytes of each text, at regular distances, are searched as seeds. A match then grows in both directions.
 """

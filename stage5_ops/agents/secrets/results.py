@@ -1,4 +1,4 @@
-"""ResultMasker: replaces secrets in the error, the exception and the returned value of an attempt. Internal."""
+"""ResultMasker: replaces secrets in the error, the exception and the returned value of an attempt."""
 
 import json
 import re

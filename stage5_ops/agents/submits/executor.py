@@ -1,4 +1,4 @@
-"""SubmitsExecutor: gives an attempt with `submits` its token, and the address and CA of its server. Internal."""
+"""SubmitsExecutor: gives an attempt with `submits` its token, and the address and CA of its server."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""The JSON objects that the operations on lost agents return, and the REST API sends. Internal."""
+"""The JSON objects that the operations on lost agents return, and the REST API sends."""
 
 from collections.abc import Mapping
 from typing import Any, NotRequired

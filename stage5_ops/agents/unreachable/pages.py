@@ -1,4 +1,4 @@
-"""The page of the console on which an admin declares an agent lost. Internal."""
+"""The page of the console on which an admin declares an agent lost."""
 
 from flask import Response, request
 

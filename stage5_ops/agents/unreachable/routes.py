@@ -1,4 +1,4 @@
-"""Declaring an agent lost, in the REST API. Internal."""
+"""Declaring an agent lost, in the REST API."""
 
 from pydantic import BaseModel, ConfigDict, Field
 

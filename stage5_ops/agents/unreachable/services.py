@@ -1,4 +1,4 @@
-"""The background service of every task-manager that notices when an unreachable agent is back. Internal."""
+"""The background service of every task-manager that notices when an unreachable agent is back."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Messages that the API and the command share. Internal."""
+"""Messages that the API and the command share."""
 
 
 def still_connected(agent: str) -> str:

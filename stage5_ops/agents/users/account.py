@@ -1,4 +1,4 @@
-"""Account: a user of this machine, as whom an agent that is root starts processes. Internal."""
+"""Account: a user of this machine, as whom an agent that is root starts processes."""
 
 import errno
 import os

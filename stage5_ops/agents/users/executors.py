@@ -1,4 +1,4 @@
-"""UserExecutors: the executors of one user, with that user's environment, Python and warm interpreters. Internal."""
+"""UserExecutors: the executors of one user, with that user's environment, Python and warm interpreters."""
 
 import logging
 import shutil

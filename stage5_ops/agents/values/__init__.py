@@ -1,1 +1,1 @@
-"""Internal. The values that tasks return, and those that commands get as files (docs/values.md)."""
+"""The values that tasks return, and those that commands get as files (docs/values.md)."""

@@ -1,4 +1,4 @@
-"""Internal. ValuesExecutor: gives a command $TASK_PARAMS and $TASK_RETURN, and reads the value that it returns."""
+"""ValuesExecutor: gives a command $TASK_PARAMS and $TASK_RETURN, and reads the value that it returns."""
 
 import os
 import tempfile

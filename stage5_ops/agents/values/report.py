@@ -1,4 +1,4 @@
-"""Internal. ValuesReport: uploads large values in pieces, because Kafka and nginx take only 1 MiB at a time."""
+"""ValuesReport: uploads large values in pieces, because Kafka and nginx take only 1 MiB at a time."""
 
 import logging
 from base64 import b64encode

@@ -1,4 +1,4 @@
-"""Internal. Reads the file $TASK_RETURN. No error quotes it, because it may have a part of a secret."""
+"""Reads the file $TASK_RETURN. No error quotes it, because it may have a part of a secret."""
 
 import json
 import math

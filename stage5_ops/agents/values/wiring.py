@@ -1,4 +1,4 @@
-"""Internal. Builds `returns` and $TASK_PARAMS into an agent of stage 5, direct or joined."""
+"""Builds `returns` and $TASK_PARAMS into an agent of stage 5, direct or joined."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""Recognizes a rollback that 0.21.1 has stored from the same file. Internal.
+"""Recognizes a rollback that 0.21.1 has stored from the same file.
 
 Versions before 0.22.0 stored the steps whose values a rollback uses in its `needs`, as if its author had written them.
 """

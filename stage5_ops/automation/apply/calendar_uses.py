@@ -1,4 +1,4 @@
-"""Checks that schedules and their calendars fit each other after an apply. Internal."""
+"""Checks that schedules and their calendars fit each other after an apply."""
 
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

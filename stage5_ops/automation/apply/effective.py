@@ -1,4 +1,4 @@
-"""Computes the time zone, the time limits and the next time that each definition has after an apply. Internal."""
+"""Computes the time zone, the time limits and the next time that each definition has after an apply."""
 
 from collections.abc import Mapping
 from functools import cache

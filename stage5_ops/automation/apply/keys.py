@@ -1,4 +1,4 @@
-"""The Redis keys of `apply`. Internal."""
+"""The Redis keys of `apply`."""
 
 from common.store.keys import Keys
 

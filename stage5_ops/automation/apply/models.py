@@ -1,4 +1,4 @@
-"""The request and the answers of `apply`. Internal."""
+"""The request and the answers of `apply`."""
 
 from typing import Annotated, Any, Literal, Self
 

@@ -1,4 +1,4 @@
-"""Says what an apply means for paused jobs. Internal."""
+"""Says what an apply means for paused jobs."""
 
 from collections.abc import Collection, Iterator, Mapping
 

@@ -1,4 +1,4 @@
-"""Warns about the changes of an apply after which no agent can run a job or a schedule. Internal."""
+"""Warns about the changes of an apply after which no agent can run a job or a schedule."""
 
 from collections.abc import Callable, Collection, Iterator
 from typing import Any

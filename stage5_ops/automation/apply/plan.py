@@ -1,4 +1,4 @@
-"""Compares the files with the stored objects, and decides what to change in which order. Internal."""
+"""Compares the files with the stored objects, and decides what to change in which order."""
 
 import hashlib
 import json

@@ -1,4 +1,4 @@
-"""Reads the definitions in files, and collects all their errors. Internal."""
+"""Reads the definitions in files, and collects all their errors."""
 
 import re
 from base64 import b64decode

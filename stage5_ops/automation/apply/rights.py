@@ -1,4 +1,4 @@
-"""What the caller of an apply may do in each project. One apply can have objects of several projects. Internal."""
+"""What the caller of an apply may do in each project. One apply can have objects of several projects."""
 
 from common.domain.errors import Rejected
 from common.domain.rights import EVERYWHERE, Role

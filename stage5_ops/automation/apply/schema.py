@@ -1,4 +1,4 @@
-"""The JSON Schema of the files for `dts apply`, for editors. Internal."""
+"""The JSON Schema of the files for `dts apply`, for editors."""
 
 from functools import cache
 from typing import Any

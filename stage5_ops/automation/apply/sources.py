@@ -1,4 +1,4 @@
-"""Which objects belong to a source. Internal.
+"""Which objects belong to a source.
 
 An object's `source` is a name, like `ops`, or a name and the path of its file: `github.com/acme/ops//jobs/report.yaml`.
 """

@@ -1,4 +1,4 @@
-"""ApplyLock: the lock in Redis that lets only one `dts apply` run at a time. Internal."""
+"""ApplyLock: the lock in Redis that lets only one `dts apply` run at a time."""
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

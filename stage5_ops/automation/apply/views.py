@@ -1,4 +1,4 @@
-"""Prints the summary, the errors and the progress of `dts apply`. Internal."""
+"""Prints the summary, the errors and the progress of `dts apply`."""
 
 import sys
 import threading

@@ -1,4 +1,4 @@
-"""The JSON that the operations on approvals return. Internal."""
+"""The JSON that the operations on approvals return."""
 
 from typing import Annotated, Any, NotRequired, TypedDict
 

@@ -1,4 +1,4 @@
-"""`dts approve` and `dts reject`. Internal."""
+"""`dts approve` and `dts reject`."""
 
 from typing import TYPE_CHECKING, Any
 

@@ -1,4 +1,4 @@
-"""Describes the tasks that a request for approval covers, also those in the child runs of its steps. Internal."""
+"""Describes the tasks that a request for approval covers, also those in the child runs of its steps."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, cast

@@ -1,4 +1,4 @@
-"""The pages of the console on which people approve and reject runs. Internal.
+"""The pages of the console on which people approve and reject runs.
 
 They are not live: a live page can't depend on the user, and must not change while somebody decides on it.
 """

@@ -1,4 +1,4 @@
-"""Why a caller can't decide on a request, in words. The script `decide` has the last word. Internal."""
+"""Why a caller can't decide on a request, in words. The script `decide` has the last word."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Reads requests for approval from the store: which wait, and what each would run. Internal."""
+"""Reads requests for approval from the store: which wait, and what each would run."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""What an approver sees of the run around a request: its warnings, decisions and output so far. Internal."""
+"""What an approver sees of the run around a request: its warnings, decisions and output so far."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,4 @@
-"""Finds out whether a retry asks for work that a second person has approved before. Internal.
+"""Finds out whether a retry asks for work that a second person has approved before.
 
 An approval stores the parts of its work, and a rejection removes them. A task keeps its command and its machines, so
 the parts name only what a retry can change. scripts/decide.lua enforces the rule.

@@ -1,4 +1,4 @@
-"""ApprovalStore: finds the tasks that wait for an approval, and stores decisions. Internal."""
+"""ApprovalStore: finds the tasks that wait for an approval, and stores decisions."""
 
 from collections.abc import Mapping, Sequence
 from itertools import compress

@@ -1,4 +1,4 @@
-"""Opens the API for `dts approve` and `dts reject`, and prints requests. Internal."""
+"""Opens the API for `dts approve` and `dts reject`, and prints requests."""
 
 import json
 import shlex

@@ -1,4 +1,4 @@
-"""`dts calendar list`, `get`, `add`, `set`, `import`, `remove`. Internal."""
+"""`dts calendar list`, `get`, `add`, `set`, `import`, `remove`."""
 
 from collections.abc import Callable, Sequence
 from datetime import date, datetime

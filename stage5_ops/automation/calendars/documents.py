@@ -1,4 +1,4 @@
-"""The JSON objects that the operations on calendars return, and the REST API sends. Internal."""
+"""The JSON objects that the operations on calendars return, and the REST API sends."""
 
 from typing import NotRequired
 

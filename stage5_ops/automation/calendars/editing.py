@@ -1,4 +1,4 @@
-"""Changes single days of a calendar, for `dts calendar set` and the console. Internal."""
+"""Changes single days of a calendar, for `dts calendar set` and the console."""
 
 from collections.abc import Iterable, Mapping
 from datetime import date, timedelta

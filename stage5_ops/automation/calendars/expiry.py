@@ -1,4 +1,4 @@
-"""Warns before a calendar's `validUntil`, and after it. Schedules then go on with the days that it lists. Internal."""
+"""Warns before a calendar's `validUntil`, and after it. Schedules then go on with the days that it lists."""
 
 from datetime import UTC, date, datetime
 

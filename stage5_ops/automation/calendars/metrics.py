@@ -1,4 +1,4 @@
-"""Exports for how long the calendars that schedules use are still valid. Internal."""
+"""Exports for how long the calendars that schedules use are still valid."""
 
 from prometheus_client import CollectorRegistry, Gauge
 

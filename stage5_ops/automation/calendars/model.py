@@ -1,4 +1,4 @@
-"""A calendar as people write it: its holidays, its weekend, and the weekend days on which people work. Internal."""
+"""A calendar as people write it: its holidays, its weekend, and the weekend days on which people work."""
 
 import re
 from collections.abc import Mapping

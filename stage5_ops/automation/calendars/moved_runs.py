@@ -1,4 +1,4 @@
-"""`onDayOff`: moves the runs of a day off to the next or the previous working day. Internal."""
+"""`onDayOff`: moves the runs of a day off to the next or the previous working day."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

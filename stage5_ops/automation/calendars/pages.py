@@ -1,4 +1,4 @@
-"""Calendars in the console: a list, and each with the months of a year. Internal."""
+"""Calendars in the console: a list, and each with the months of a year."""
 
 from calendar import monthrange
 from datetime import date

@@ -1,4 +1,4 @@
-"""Calendars in the REST API. Internal."""
+"""Calendars in the REST API."""
 
 from pydantic import BaseModel, ConfigDict, Field
 from typing_extensions import TypedDict

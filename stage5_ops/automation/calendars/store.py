@@ -1,4 +1,4 @@
-"""CalendarStore: calendars in Redis. Internal."""
+"""CalendarStore: calendars in Redis."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What `dts calendar` needs: its requests to the API, and tables and pictures of months. Internal."""
+"""What `dts calendar` needs: its requests to the API, and tables and pictures of months."""
 
 from calendar import Calendar as Months
 from collections.abc import Iterator, Mapping, Sequence

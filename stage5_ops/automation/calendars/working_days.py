@@ -1,4 +1,4 @@
-"""The part of this plug-in that schedules call: on which days they run, and why not on others. Internal."""
+"""The part of this plug-in that schedules call: on which days they run, and why not on others."""
 
 from calendar import monthrange
 from collections.abc import Iterator, Sequence

@@ -1,1 +1,1 @@
-"""The console's page that imports a pasted crontab. Internal."""
+"""The console's page that imports a pasted crontab."""

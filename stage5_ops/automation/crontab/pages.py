@@ -1,4 +1,4 @@
-"""The form for a crontab. It imports only what its preview has shown. Internal."""
+"""The form for a crontab. It imports only what its preview has shown."""
 
 import re
 from typing import cast

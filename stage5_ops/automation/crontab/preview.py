@@ -1,4 +1,4 @@
-"""Plans the import of a pasted crontab with the code of `dts schedule import`, and describes each line. Internal."""
+"""Plans the import of a pasted crontab with the code of `dts schedule import`, and describes each line."""
 
 import hashlib
 import json

@@ -1,1 +1,1 @@
-"""Tasks that submit tasks. Internal."""
+"""Tasks that submit tasks."""

@@ -1,4 +1,4 @@
-"""Reads who descends from whom, and passes cancels on (common/store/scripts/stage5/descendants.lua). Internal."""
+"""Reads who descends from whom, and passes cancels on (common/store/scripts/stage5/descendants.lua)."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""TokenGate: the part of the start gate that gives an attempt with `submits` its token. Internal."""
+"""TokenGate: the part of the start gate that gives an attempt with `submits` its token."""
 
 from collections.abc import Mapping
 from functools import cached_property

@@ -1,4 +1,4 @@
-"""The Redis keys of tasks that submit tasks. Internal."""
+"""The Redis keys of tasks that submit tasks."""
 
 OPEN, CANCELS = "descendants:open", "descendants:cancels"
 WAITS = "descendants:waits:"

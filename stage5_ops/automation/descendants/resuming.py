@@ -1,4 +1,4 @@
-"""Finds the cancelled children that run again when their retried parent submits them again. Internal."""
+"""Finds the cancelled children that run again when their retried parent submits them again."""
 
 from collections.abc import Iterator, Sequence
 from itertools import compress, takewhile

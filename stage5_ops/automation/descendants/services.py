@@ -1,4 +1,4 @@
-"""The background service of this plug-in, which every task-manager runs. Internal."""
+"""The background service of this plug-in, which every task-manager runs."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""AttemptTokens: makes and checks the tokens of attempts with `submits`. Only their hashes are stored. Internal."""
+"""AttemptTokens: makes and checks the tokens of attempts with `submits`. Only their hashes are stored."""
 
 import re
 import secrets

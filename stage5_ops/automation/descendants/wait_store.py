@@ -1,4 +1,4 @@
-"""Which attempts are waiting for their descendants, and which descendants have not ended. Internal."""
+"""Which attempts are waiting for their descendants, and which descendants have not ended."""
 
 import json
 from typing import NamedTuple

@@ -1,1 +1,1 @@
-"""Downloads jobs from the console as one file for `dts apply`. Internal."""
+"""Downloads jobs from the console as one file for `dts apply`."""

@@ -1,4 +1,4 @@
-"""Writes the downloaded file. Its first lines say how to apply it, and what it lacks. Internal."""
+"""Writes the downloaded file. Its first lines say how to apply it, and what it lacks."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any

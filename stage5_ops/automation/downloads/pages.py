@@ -1,4 +1,4 @@
-"""Sends the ticked rows of the list of jobs as one file. Internal."""
+"""Sends the ticked rows of the list of jobs as one file."""
 
 import re
 

@@ -1,1 +1,1 @@
-"""Shows which jobs and runs follow each other through `after`. jobs/flows/followers.py starts them. Internal."""
+"""Shows which jobs and runs follow each other through `after`. jobs/flows/followers.py starts them."""

@@ -1,4 +1,4 @@
-"""The JSON that the operations on followers return. Internal."""
+"""The JSON that the operations on followers return."""
 
 from typing import Literal, TypedDict
 

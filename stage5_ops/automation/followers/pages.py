@@ -1,4 +1,4 @@
-"""What the pages of jobs and runs show of followers. They also open if that can't be read. Internal."""
+"""What the pages of jobs and runs show of followers. They also open if that can't be read."""
 
 from contextlib import suppress
 

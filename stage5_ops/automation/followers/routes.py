@@ -1,4 +1,4 @@
-"""The followers of a job in the REST API. Internal."""
+"""The followers of a job in the REST API."""
 
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route

@@ -1,4 +1,4 @@
-"""Finds out what has become of a follower after a run. Internal.
+"""Finds out what has become of a follower after a run.
 
 Only the follower's run names the other one, which may have been archived before the follower starts. So the runs of
 the follower are searched.

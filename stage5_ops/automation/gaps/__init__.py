@@ -1,1 +1,1 @@
-"""Finds the days that got no run, and records them as open work (docs/repair.md). Internal."""
+"""Finds the days that got no run, and records them as open work (docs/repair.md)."""

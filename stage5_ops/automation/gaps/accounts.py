@@ -1,4 +1,4 @@
-"""Finds the gaps that no script has announced, like those of a paused schedule. Internal."""
+"""Finds the gaps that no script has announced, like those of a paused schedule."""
 
 import math
 from collections.abc import Sequence

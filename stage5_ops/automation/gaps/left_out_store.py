@@ -1,4 +1,4 @@
-"""The gaps of schedules, and the notes of other runs that did not start. Internal.
+"""The gaps of schedules, and the notes of other runs that did not start.
 
 gaps.lua and left_out.lua in common/store/scripts/stage5 write them.
 """

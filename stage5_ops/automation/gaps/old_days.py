@@ -1,4 +1,4 @@
-"""Finds the day of open work that release 0.22.0 has identified by its time, and earlier ones not at all. Internal.
+"""Finds the day of open work that release 0.22.0 has identified by its time, and earlier ones not at all.
 
 That concerns workflows which get their date only in their steps (jobs/step_days.py).
 """

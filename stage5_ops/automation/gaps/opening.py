@@ -1,4 +1,4 @@
-"""Turns the gaps of schedules, and the notes of other runs that did not start, into open work. Internal.
+"""Turns the gaps of schedules, and the notes of other runs that did not start, into open work.
 
 After a pause, the parameters are computed only when it has ended, because a maintenance often changes the jobs.
 """

@@ -1,4 +1,4 @@
-"""Computes the runs that a schedule would have started in a period. Internal."""
+"""Computes the runs that a schedule would have started in a period."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence

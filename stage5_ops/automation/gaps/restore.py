@@ -1,4 +1,4 @@
-"""Keeps a restored system from repeating the days that the old one may have done since the backup. Internal."""
+"""Keeps a restored system from repeating the days that the old one may have done since the backup."""
 
 import logging
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The services of every task-manager that keep the record of open work complete. Internal."""
+"""The services of every task-manager that keep the record of open work complete."""
 
 import math
 from collections.abc import Sequence

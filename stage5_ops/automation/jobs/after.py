@@ -1,4 +1,4 @@
-"""The field `after` of a job. Internal."""
+"""The field `after` of a job."""
 
 from typing import Any, Literal
 

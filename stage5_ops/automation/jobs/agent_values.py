@@ -1,4 +1,4 @@
-"""The agents that a parameter of the type `agent` allows. Internal."""
+"""The agents that a parameter of the type `agent` allows."""
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The query parameters and bodies of requests and responses about jobs. Internal."""
+"""The query parameters and bodies of requests and responses about jobs."""
 
 from typing import Annotated, Any, Literal
 

@@ -1,4 +1,4 @@
-"""The field `approval` of a job, and what each task of a run records of it. Internal."""
+"""The field `approval` of a job, and what each task of a run records of it."""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Literal

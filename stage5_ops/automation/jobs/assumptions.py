@@ -1,4 +1,4 @@
-"""Reports the defaults that a new job gets, and finds what contradicts them in its text. Internal."""
+"""Reports the defaults that a new job gets, and finds what contradicts them in its text."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,4 +1,4 @@
-"""The jobs that follow each other through `after`, and the work that a success would give them. Internal."""
+"""The jobs that follow each other through `after`, and the work that a success would give them."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cache, cached_property

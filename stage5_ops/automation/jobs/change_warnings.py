@@ -1,4 +1,4 @@
-"""Warns of changes to jobs and schedules that lose a day, do one twice, or defeat `once`. Internal.
+"""Warns of changes to jobs and schedules that lose a day, do one twice, or defeat `once`.
 
 Call it before the change is stored. It compares the stored definitions with the new ones.
 """

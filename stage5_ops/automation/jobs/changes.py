@@ -1,4 +1,4 @@
-"""The admission of a job's definition. Internal."""
+"""The admission of a job's definition."""
 
 from dataclasses import dataclass
 from functools import partial

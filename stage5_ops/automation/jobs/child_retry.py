@@ -1,4 +1,4 @@
-"""Explains why a child run can't be retried by itself. The script `retry` enforces that. Internal.
+"""Explains why a child run can't be retried by itself. The script `retry` enforces that.
 
 Its step would not take the result, and the retry would bypass the step's approval and `atOnce`.
 """

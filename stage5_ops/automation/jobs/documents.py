@@ -1,4 +1,4 @@
-"""The JSON that the operations on jobs return. Internal."""
+"""The JSON that the operations on jobs return."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, NotRequired, TypedDict

@@ -1,4 +1,4 @@
-"""The errors of jobs. Internal."""
+"""The errors of jobs."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Finds fields of jobs that do nothing, or not what their names say. Internal."""
+"""Finds fields of jobs that do nothing, or not what their names say."""
 
 import re
 from collections.abc import Iterator

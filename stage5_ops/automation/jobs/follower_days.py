@@ -1,4 +1,4 @@
-"""Warns of followers that get no day from the job before them, or count `today` in another time zone. Internal."""
+"""Warns of followers that get no day from the job before them, or count `today` in another time zone."""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta

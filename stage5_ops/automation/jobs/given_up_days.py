@@ -1,4 +1,4 @@
-"""Names the open days that a job gives up when it gets `repair: last`. Internal."""
+"""Names the open days that a job gives up when it gets `repair: last`."""
 
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase

@@ -1,4 +1,4 @@
-"""Jobs as a graph: they name each other in steps, and in `after`. It reads no store. Internal."""
+"""Jobs as a graph: they name each other in steps, and in `after`. It reads no store."""
 
 from collections.abc import Callable, Iterable
 

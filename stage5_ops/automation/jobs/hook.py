@@ -1,4 +1,4 @@
-"""The field `hook` of a job. Internal."""
+"""The field `hook` of a job."""
 
 import re
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Finds calls that send a secret to a host which the starter of a run can choose. Internal."""
+"""Finds calls that send a secret to a host which the starter of a run can choose."""
 
 import re
 from collections.abc import Iterator

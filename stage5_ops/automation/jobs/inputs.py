@@ -1,4 +1,4 @@
-"""Decides which steps of a workflow are trusted, and whose results they get. It reads no store. Internal."""
+"""Decides which steps of a workflow are trusted, and whose results they get. It reads no store."""
 
 from collections.abc import Callable, Sequence
 

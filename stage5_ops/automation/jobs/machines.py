@@ -1,4 +1,4 @@
-"""What a child run gets from the steps around it: its machine, and the revisions of its jobs. Internal."""
+"""What a child run gets from the steps around it: its machine, and the revisions of its jobs."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Finds likely mistakes in a valid job: places where a task would not get the value that its author meant. Internal."""
+"""Finds likely mistakes in a valid job: places where a task would not get the value that its author meant."""
 
 import re
 from collections.abc import Collection, Iterator

@@ -1,4 +1,4 @@
-"""A job as people write it: a task or workflow with a name and parameters. Internal."""
+"""A job as people write it: a task or workflow with a name and parameters."""
 
 import hashlib
 import json

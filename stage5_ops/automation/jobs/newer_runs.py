@@ -1,4 +1,4 @@
-"""Finds the runs of a job that came after a run. Internal."""
+"""Finds the runs of a job that came after a run."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Finds the `once` that would prevent a repeat, and says if a schedule will do the work of a manual run. Internal."""
+"""Finds the `once` that would prevent a repeat, and says if a schedule will do the work of a manual run."""
 
 from collections.abc import Iterator
 from contextlib import suppress

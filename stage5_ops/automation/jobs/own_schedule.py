@@ -1,4 +1,4 @@
-"""A job's own schedule. It has the job's id, and the script that stores the job stores it, too. Internal."""
+"""A job's own schedule. It has the job's id, and the script that stores the job stores it, too."""
 
 from datetime import datetime
 

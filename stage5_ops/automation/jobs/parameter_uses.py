@@ -1,4 +1,4 @@
-"""{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in. Internal."""
+"""{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, Any

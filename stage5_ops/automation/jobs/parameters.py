@@ -1,4 +1,4 @@
-"""One parameter of a job: its type, the values that it takes, and its JSON Schema. Internal."""
+"""One parameter of a job: its type, the values that it takes, and its JSON Schema."""
 
 import re
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Regular expressions of text parameters. Internal.
+"""Regular expressions of text parameters.
 
 Python's `re` can take exponential time, so one value could block a server. pydantic's engine, Rust's `regex`, has no
 look-around and no backreferences, and takes at most the pattern's size times the text's length. That can still be a

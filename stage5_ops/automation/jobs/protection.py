@@ -1,4 +1,4 @@
-"""Which jobs only admins may change, and which jobs of earlier releases are trusted. Internal."""
+"""Which jobs only admins may change, and which jobs of earlier releases are trusted."""
 
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,7 @@
 """The one check of all ways to start a job: which work would it repeat, in the job, its steps and its followers?
 
 It refuses nothing; only `once` does, in the script that stores the run. It reads before that, so two starts at the same
-moment may not see each other. Internal.
+moment may not see each other.
 """
 
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""The part of this plug-in that schedules and workflows call if they name a job. Internal."""
+"""The part of this plug-in that schedules and workflows call if they name a job."""
 
 import re
 from collections.abc import Callable

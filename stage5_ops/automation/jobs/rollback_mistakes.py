@@ -1,4 +1,4 @@
-"""Finds the unclear rollbacks around steps that name jobs, which may be rollouts themselves. Internal."""
+"""Finds the unclear rollbacks around steps that name jobs, which may be rollouts themselves."""
 
 from collections.abc import Iterator, Mapping
 from functools import cache

@@ -1,4 +1,4 @@
-"""The runs of jobs in the REST API: start one, wait for it, and list them. Internal."""
+"""The runs of jobs in the REST API: start one, wait for it, and list them."""
 
 import re
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Counts the tasks that a run is known to have before they are created. It reads no store. Internal.
+"""Counts the tasks that a run is known to have before they are created. It reads no store.
 
 The store counts the real tasks, and enforces the budget: common/store/scripts/stage5/budget.lua.
 """

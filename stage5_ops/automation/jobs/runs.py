@@ -1,4 +1,4 @@
-"""Turns a job and the values of its parameters into the task or workflow of one run. Internal.
+"""Turns a job and the values of its parameters into the task or workflow of one run.
 
 Values go into the environment and into keyword arguments, never into the text of a command or script.
 """

@@ -1,4 +1,4 @@
-"""Says which day each time of a schedule works on, and which times work on a day. Internal."""
+"""Says which day each time of a schedule works on, and which times work on a day."""
 
 from bisect import bisect_left
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Finds commands that rely on TASK_SCHEDULED_AT, which only the runs of a schedule have. Internal."""
+"""Finds commands that rely on TASK_SCHEDULED_AT, which only the runs of a schedule have."""
 
 from common.domain.task import TaskSpec
 from common.features.admission.variable_mistakes import relies_on

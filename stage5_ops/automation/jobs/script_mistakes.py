@@ -1,4 +1,4 @@
-"""Finds what the shell commands of a job expect from other tools, but don't get from dts. Internal."""
+"""Finds what the shell commands of a job expect from other tools, but don't get from dts."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Searches the definitions of jobs and schedules. Internal.
+"""Searches the definitions of jobs and schedules.
 
 A match would confirm a guess at a hidden value, so a search gets only the text that its caller may read.
 """

@@ -1,4 +1,4 @@
-"""Starts a run of a job: builds it from the current revision, and stores it unless that has changed. Internal."""
+"""Starts a run of a job: builds it from the current revision, and stores it unless that has changed."""
 
 import hashlib
 import json

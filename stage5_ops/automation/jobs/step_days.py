@@ -1,4 +1,4 @@
-"""Finds the day that a workflow works on, if it has no date of its own. It reads no store. Internal.
+"""Finds the day that a workflow works on, if it has no date of its own. It reads no store.
 
 For example, the workflow `nightly` has the step `pay`, whose job has `day: yesterday`. The scheduled run of Tuesday
 and a manual run on Tuesday morning both pay Monday. So Monday identifies their work, and not their start.

@@ -1,4 +1,4 @@
-"""JobStore: jobs and their revisions in Redis. Internal."""
+"""JobStore: jobs and their revisions in Redis."""
 
 import json
 from collections.abc import Mapping, Sequence

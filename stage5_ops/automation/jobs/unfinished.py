@@ -1,4 +1,4 @@
-"""Warns of the runs that go on when a job is deleted, and of the open work that is lost. Internal."""
+"""Warns of the runs that go on when a job is deleted, and of the open work that is lost."""
 
 from collections.abc import Mapping
 from typing import Any

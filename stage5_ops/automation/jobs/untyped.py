@@ -1,4 +1,4 @@
-"""Revisions from before 0.15.0, whose functions got plain JSON whatever they had annotated. Internal.
+"""Revisions from before 0.15.0, whose functions got plain JSON whatever they had annotated.
 
 Only agents see the code. If it is in the job's files, they pass plain values. Otherwise they warn of each conversion.
 """

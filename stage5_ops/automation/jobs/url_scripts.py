@@ -1,4 +1,4 @@
-"""Recognises the scripts that "Call a URL" stored in 0.19.0 and 0.20.0, and proposes `http` for them. Internal."""
+"""Recognises the scripts that "Call a URL" stored in 0.19.0 and 0.20.0, and proposes `http` for them."""
 
 import ast
 import hashlib

@@ -1,4 +1,4 @@
-"""All parameters of a job together: checks the values of a run, and publishes what they may be. Internal."""
+"""All parameters of a job together: checks the values of a run, and publishes what they may be."""
 
 from collections.abc import Collection, Mapping
 from datetime import date, timedelta

@@ -1,4 +1,4 @@
-"""`dts late`. Internal."""
+"""`dts late`."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any

@@ -1,4 +1,4 @@
-"""The Redis keys of late runs. Internal."""
+"""The Redis keys of late runs."""
 
 from common.store.keys import Keys
 

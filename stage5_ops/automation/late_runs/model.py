@@ -1,4 +1,4 @@
-"""A late run as it is stored and listed, and a check that is due. Internal."""
+"""A late run as it is stored and listed, and a check that is due."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass

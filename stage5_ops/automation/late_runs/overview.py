@@ -1,4 +1,4 @@
-"""Late runs in the overview of the system, from which the console makes its banner. Internal."""
+"""Late runs in the overview of the system, from which the console makes its banner."""
 
 from collections.abc import Callable, Container
 

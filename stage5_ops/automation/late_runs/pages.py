@@ -1,4 +1,4 @@
-"""The console's list of late runs. Internal."""
+"""The console's list of late runs."""
 
 from flask import Response
 

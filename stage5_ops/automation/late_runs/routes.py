@@ -1,4 +1,4 @@
-"""Late runs in the REST API. Internal."""
+"""Late runs in the REST API."""
 
 from typing import Annotated, Literal
 

@@ -1,4 +1,4 @@
-"""Decides whether tasks and workflows are late. Internal.
+"""Decides whether tasks and workflows are late.
 
 What a run's status was at a past time can't change. So the decision needs no script, and is the same whenever a
 task-manager makes it. The exception is a command that ended in time while its report waited: it is late only if it is

@@ -1,4 +1,4 @@
-"""Finds the late times of schedules that have no run, also while no scheduler leads. Internal."""
+"""Finds the late times of schedules that have no run, also while no scheduler leads."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

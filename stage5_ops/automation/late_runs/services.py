@@ -1,4 +1,4 @@
-"""The background service of every task-manager that marks late runs. Internal.
+"""The background service of every task-manager that marks late runs.
 
 Task-managers do it, not the leading scheduler, because a missing leader is one of the things to report.
 """

@@ -1,4 +1,4 @@
-"""Reads and writes the keys of late runs. Internal."""
+"""Reads and writes the keys of late runs."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Finds the receivers of the events that are not ends: `late`, `approval` and `problem`. Internal.
+"""Finds the receivers of the events that are not ends: `late`, `approval` and `problem`.
 
 A script reports one with `notable({ event = 'approval', taskId = id, data = { ... } })`, or with workflowId or
 scheduleId. Whoever sets `lateAfter` or `approval` has asked for the message, so it goes to the nearest receivers.

@@ -1,4 +1,4 @@
-"""DefaultReceivers: the receivers of a project's runs that name none, and the addresses of all. Internal."""
+"""DefaultReceivers: the receivers of a project's runs that name none, and the addresses of all."""
 
 from collections.abc import Mapping, Sequence
 from functools import cached_property

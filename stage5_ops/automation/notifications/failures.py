@@ -1,4 +1,4 @@
-"""Finds what a message says about the cause of a failure, and who learns of it from an outer run. Internal."""
+"""Finds what a message says about the cause of a failure, and who learns of it from an outer run."""
 
 import json
 import logging

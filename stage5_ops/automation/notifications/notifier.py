@@ -92,7 +92,7 @@ class Notifier(Service):
         return REST
 
     def renew_claims(self) -> None:
-        """Keep the queues from which it is sending. Thread-safe. Internal."""
+        """Keep the queues from which it is sending. Thread-safe."""
         for (notification_id, claim), since in self._claims.copy().items():
             if self._clock.monotonic() - since < LONGEST_CLAIM:
                 self._store.renew_claim(notification_id, claim, HELD, self._by)

@@ -1,4 +1,4 @@
-"""Plan: what follows from one note. Internal."""
+"""Plan: what follows from one note."""
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -53,7 +53,7 @@ class NotificationPlanner(Service):
         self._rules = NotificationRules(store, defaults, output=output)
 
     def use_defaults(self, receivers: Sequence[Notify]) -> None:
-        """Replace the server's default receivers, between two steps. Internal."""
+        """Replace the server's default receivers, between two steps."""
         self._rules.use_defaults(receivers)
 
     def step(self, meanwhile: Callable[[], object] = lambda: None) -> float:

@@ -1,4 +1,4 @@
-"""ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts. Internal."""
+"""ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts."""
 
 from collections.abc import Mapping
 from hashlib import sha256

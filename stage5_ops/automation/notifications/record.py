@@ -1,4 +1,4 @@
-"""Record: the state of a job or a run, and what each receiver has been sent about it. Internal."""
+"""Record: the state of a job or a run, and what each receiver has been sent about it."""
 
 import json
 from collections.abc import Mapping

@@ -142,7 +142,7 @@ class EndEvent:
 
 
 class NotificationRules:
-    """Finds the messages that follow from a note, and stores nothing. Thread-safe. Internal."""
+    """Finds the messages that follow from a note, and stores nothing. Thread-safe."""
 
     def __init__(self, store: TaskStore, defaults: Sequence[Notify], *, output: bool) -> None:
         self._store, self._output = store, output

@@ -50,7 +50,7 @@ def manager_services(resources: Resources, store: TaskStore) -> Sequence[Service
 
 
 class ClaimRenewal(Service):
-    """Renews the notifier's claims. It has its own thread, because the planner may wait for the archive. Internal."""
+    """Renews the notifier's claims. It has its own thread, because the planner may wait for the archive."""
 
     name = "notification-claims"
 
@@ -63,7 +63,7 @@ class ClaimRenewal(Service):
 
 
 class ReceiverCheck(Service):
-    """Logs once, at the start, which default receivers will be refused. Internal."""
+    """Logs once, at the start, which default receivers will be refused."""
 
     name = "receiver-check"
 

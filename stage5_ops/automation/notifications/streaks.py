@@ -36,13 +36,13 @@ class FailureStreak:
 
 
 def for_run(receiver: Notify, run_id: str) -> Notify:
-    """Return the receiver without `after`, unless a schedule has started the run. Internal."""
+    """Return the receiver without `after`, unless a schedule has started the run."""
     scheduled = RUN.fullmatch(run_id) and not run_id.endswith(MANUAL)
     return receiver if scheduled else receiver.model_copy(update={"after": 1})
 
 
 def source_of(body: Mapping[str, Any]) -> str:
-    """Return the job that a message is about, or else its schedule, or else its outermost run. Internal.
+    """Return the job that a message is about, or else its schedule, or else its outermost run.
 
     Returns '' for an event that must not wait behind the other messages of its job, or is about several jobs.
     """
@@ -57,7 +57,7 @@ def source_of(body: Mapping[str, Any]) -> str:
 
 
 def digest(text: str) -> str:
-    """Return 48 bits that identify a text. Internal."""
+    """Return 48 bits that identify a text."""
     return sha256(text.encode(errors="replace")).hexdigest()[:12]
 
 

@@ -1,4 +1,4 @@
-"""The Redis keys of open work. Internal."""
+"""The Redis keys of open work."""
 
 LEFT_OUT = "works:left-out"
 MISSED = "works:missed"

@@ -1,4 +1,4 @@
-"""Counts missing runs. One missing run is one piece of open work, with any reason. Internal."""
+"""Counts missing runs. One missing run is one piece of open work, with any reason."""
 
 from collections.abc import Sequence
 

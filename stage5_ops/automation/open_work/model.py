@@ -1,4 +1,4 @@
-"""Open work, as operations and the REST API return it. Internal. It loads neither pydantic nor redis."""
+"""Open work, as operations and the REST API return it. It loads neither pydantic nor redis."""
 
 from collections.abc import Mapping
 from typing import Any, Literal, NotRequired, TypedDict

@@ -1,4 +1,4 @@
-"""Open work in the REST API. Internal."""
+"""Open work in the REST API."""
 
 from typing import Annotated
 

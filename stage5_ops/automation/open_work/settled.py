@@ -1,4 +1,4 @@
-"""Finds the failed runs that no longer make their job a failing one. Internal."""
+"""Finds the failed runs that no longer make their job a failing one."""
 
 from collections.abc import Mapping
 

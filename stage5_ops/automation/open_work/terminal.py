@@ -1,4 +1,4 @@
-"""Reads and prints open work for commands. Internal."""
+"""Reads and prints open work for commands."""
 
 from collections.abc import Sequence
 from typing import cast

@@ -1,4 +1,4 @@
-"""The JSON that the operations on pauses return. Internal.
+"""The JSON that the operations on pauses return.
 
 A "job" here can also be a schedule without a job, as in open work. Times are ISO 8601 text in UTC.
 """

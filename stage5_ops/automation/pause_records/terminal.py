@@ -1,4 +1,4 @@
-"""Reads and prints pauses for commands. Internal."""
+"""Reads and prints pauses for commands."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, cast

@@ -1,4 +1,4 @@
-"""Describes pauses in messages. Internal."""
+"""Describes pauses in messages."""
 
 import math
 from collections.abc import Sequence

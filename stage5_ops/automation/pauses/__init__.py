@@ -1,1 +1,1 @@
-"""Pauses of jobs: who has stopped which jobs, why, and until when (docs/pause.md). Internal."""
+"""Pauses of jobs: who has stopped which jobs, why, and until when (docs/pause.md)."""

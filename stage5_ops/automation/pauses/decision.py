@@ -1,4 +1,4 @@
-"""Decides about the times of a schedule whose job has or had pauses. Internal."""
+"""Decides about the times of a schedule whose job has or had pauses."""
 
 from dataclasses import replace
 from itertools import islice, takewhile

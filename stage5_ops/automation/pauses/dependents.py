@@ -1,4 +1,4 @@
-"""Finds the schedules, followers and workflows that a pause of some jobs affects. Internal."""
+"""Finds the schedules, followers and workflows that a pause of some jobs affects."""
 
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""The Redis keys of pauses. Internal."""
+"""The Redis keys of pauses."""
 
 KEYS = {
     "pauses:all": ("hash", "the id of a pause -> who made it, why, its start and its end, as JSON"),

@@ -1,4 +1,4 @@
-"""Pauses in the REST API. Internal."""
+"""Pauses in the REST API."""
 
 from pydantic import BaseModel, ConfigDict, Field
 

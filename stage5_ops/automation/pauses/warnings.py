@@ -1,4 +1,4 @@
-"""Says what a pause does not stop, and what a resume does not start. All functions raise Unavailable. Internal."""
+"""Says what a pause does not stop, and what a resume does not start. All functions raise Unavailable."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,4 @@
-"""Adds a project, for `dts project add` and `dts apply`. Internal."""
+"""Adds a project, for `dts project add` and `dts apply`."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Finds what a new project would adopt, and what would break at its border. Internal."""
+"""Finds what a new project would adopt, and what would break at its border."""
 
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Who may change which setting of a project, and to what. Internal."""
+"""Who may change which setting of a project, and to what."""
 
 from common.domain.errors import InvalidProject, NeedsAdmin
 from common.domain.rights import EVERYWHERE, Role

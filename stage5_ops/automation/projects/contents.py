@@ -1,4 +1,4 @@
-"""What belongs to a project by its name, and what keeps a project from being removed. Internal."""
+"""What belongs to a project by its name, and what keeps a project from being removed."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,4 @@
-"""The settings of a project, as people write them. Internal."""
+"""The settings of a project, as people write them."""
 
 from collections.abc import Mapping
 from typing import Any, Self

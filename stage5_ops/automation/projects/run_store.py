@@ -1,4 +1,4 @@
-"""Finds the unfinished runs that keep a project from being added or removed. Internal. Raises Unavailable."""
+"""Finds the unfinished runs that keep a project from being added or removed. Raises Unavailable."""
 
 import re
 from collections.abc import Iterable

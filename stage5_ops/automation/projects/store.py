@@ -1,4 +1,4 @@
-"""ProjectStore: writes the projects that common.features.stage5.teams.store reads. Internal."""
+"""ProjectStore: writes the projects that common.features.stage5.teams.store reads."""
 
 import hashlib
 import json

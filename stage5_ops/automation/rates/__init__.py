@@ -1,1 +1,1 @@
-"""Rates by key: the leader wakes the tasks that wait for one. Internal."""
+"""Rates by key: the leader wakes the tasks that wait for one."""

@@ -1,4 +1,4 @@
-"""RateScan: the leader's service that wakes the tasks which wait for a rate. Internal."""
+"""RateScan: the leader's service that wakes the tasks which wait for a rate."""
 
 import threading
 

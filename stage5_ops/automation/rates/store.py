@@ -1,4 +1,4 @@
-"""Checks the lines of the tasks that wait for a rate. Internal."""
+"""Checks the lines of the tasks that wait for a rate."""
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

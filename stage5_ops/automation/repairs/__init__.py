@@ -1,1 +1,1 @@
-"""Repairs: retry open work in the order of its planned times, after showing what will run. Internal."""
+"""Repairs: retry open work in the order of its planned times, after showing what will run."""

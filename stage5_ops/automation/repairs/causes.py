@@ -1,4 +1,4 @@
-"""Finds the errors with which pieces of open work have failed. Internal."""
+"""Finds the errors with which pieces of open work have failed."""
 
 from collections.abc import Collection
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Finds a run that has done a failed day with other values. Internal."""
+"""Finds a run that has done a failed day with other values."""
 
 import json
 from collections.abc import Iterator, Sequence

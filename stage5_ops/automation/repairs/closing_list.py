@@ -1,4 +1,4 @@
-"""Lists the work that a person wants to close, with the work of followers that this leaves undone. Internal.
+"""Lists the work that a person wants to close, with the work of followers that this leaves undone.
 
 A follower has no record of a day while it waits for its leader. It gets one when the leader's work is closed, so this
 module computes that record in advance.

@@ -1,4 +1,4 @@
-"""The JSON of repairs. Internal."""
+"""The JSON of repairs."""
 
 from typing import Any, Literal, NotRequired, TypedDict
 

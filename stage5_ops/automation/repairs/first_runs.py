@@ -1,4 +1,4 @@
-"""Starts work that has no run to retry, like a day that was missed or paused. Internal.
+"""Starts work that has no run to retry, like a day that was missed or paused.
 
 It starts in the way that it would have: as the run of its schedule for that time, or as the follower of that run.
 """

@@ -1,4 +1,4 @@
-"""Reads only the open work that a plan takes. All of it can be too much for the time limit of a request. Internal."""
+"""Reads only the open work that a plan takes. All of it can be too much for the time limit of a request."""
 
 import json
 from collections.abc import Iterable, Sequence

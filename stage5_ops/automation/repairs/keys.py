@@ -1,4 +1,4 @@
-"""The Redis keys of repairs. Internal."""
+"""The Redis keys of repairs."""
 
 RUNNING = "repairs:running"
 ALL = "repairs:all"

@@ -1,4 +1,4 @@
-"""Decides how a plan runs its work: as a retry or as a new run. Internal."""
+"""Decides how a plan runs its work: as a retry or as a new run."""
 
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any, NamedTuple

@@ -1,4 +1,4 @@
-"""The pages of repairs: their progress, and the list of earlier ones. Internal."""
+"""The pages of repairs: their progress, and the list of earlier ones."""
 
 from contextlib import suppress
 

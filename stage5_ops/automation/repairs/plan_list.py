@@ -1,4 +1,4 @@
-"""The one list of the plan's page: its rows, their groups, and which begin with a tick. Internal."""
+"""The one list of the plan's page: its rows, their groups, and which begin with a tick."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Finds out what a repair would run, and what it would leave out. It writes nothing. Internal."""
+"""Finds out what a repair would run, and what it would leave out. It writes nothing."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Compares the plan for the ticked work with what its page has shown. Internal."""
+"""Compares the plan for the ticked work with what its page has shown."""
 
 from collections.abc import Collection, Iterable, Iterator
 from hashlib import blake2b

@@ -1,4 +1,4 @@
-"""Why a repair waits with some work, or leaves it out. Internal."""
+"""Why a repair waits with some work, or leaves it out."""
 
 from common.text.phrases import phrase
 from stage5_ops.automation.repairs.documents import RepairReason

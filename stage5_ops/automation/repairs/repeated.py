@@ -1,4 +1,4 @@
-"""Asks jobs/repeats.py what the steps and followers of a repair's items would repeat. Internal."""
+"""Asks jobs/repeats.py what the steps and followers of a repair's items would repeat."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Repairs in the REST API. Internal."""
+"""Repairs in the REST API."""
 
 from pydantic import Field
 

@@ -1,4 +1,4 @@
-"""The service of every task-manager that starts the work of repairs, each at its turn. Internal.
+"""The service of every task-manager that starts the work of repairs, each at its turn.
 
 The states of items only move forward, so an outdated view of them can delay a start, but never bring it early. The
 script that starts a run uses up its item. So everything here can be repeated, also by several task-managers at once.

@@ -1,4 +1,4 @@
-"""Checks that whoever has started a repair has not lost their access since. Internal.
+"""Checks that whoever has started a repair has not lost their access since.
 
 A logout or the regular end of a session takes no rights away, so it does not stop a repair.
 """

@@ -1,4 +1,4 @@
-"""Starts one item of a repair: as a retry, or as a new run if its job was changed or it has none. Internal."""
+"""Starts one item of a repair: as a retry, or as a new run if its job was changed or it has none."""
 
 from dataclasses import replace
 

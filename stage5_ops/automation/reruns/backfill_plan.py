@@ -1,4 +1,4 @@
-"""What a backfill would do for each time of a period. Internal."""
+"""What a backfill would do for each time of a period."""
 
 from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict

@@ -1,4 +1,4 @@
-"""Says what a backfill leaves undone or skips, and what it or a schedule's "run now" does twice. Internal."""
+"""Says what a backfill leaves undone or skips, and what it or a schedule's "run now" does twice."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Says why a run that somebody retries can't start. Internal."""
+"""Says why a run that somebody retries can't start."""
 
 from common.domain.ids import task_id_of
 from common.domain.status import Status

@@ -1,4 +1,4 @@
-"""The page that shows a rerun before it starts, and the advice on the page of a failed run. Internal."""
+"""The page that shows a rerun before it starts, and the advice on the page of a failed run."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Retries the runs of jobs: in their order, with warnings of repeated work, and perhaps without followers. Internal."""
+"""Retries the runs of jobs: in their order, with warnings of repeated work, and perhaps without followers."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Stores what retried runs repeat. Internal."""
+"""Stores what retried runs repeat."""
 
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

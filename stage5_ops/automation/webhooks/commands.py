@@ -1,4 +1,4 @@
-"""`dts hook deliveries` and `dts hook send`. Internal."""
+"""`dts hook deliveries` and `dts hook send`."""
 
 from pathlib import Path
 

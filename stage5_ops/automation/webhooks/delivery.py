@@ -1,4 +1,4 @@
-"""A request to a hook, as a task-api passes it to a task-manager. It has no secret. Internal."""
+"""A request to a hook, as a task-api passes it to a task-manager. It has no secret."""
 
 import hashlib
 import hmac

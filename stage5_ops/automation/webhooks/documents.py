@@ -1,4 +1,4 @@
-"""The JSON objects that the operations on webhooks return, and the REST API sends. Internal."""
+"""The JSON objects that the operations on webhooks return, and the REST API sends."""
 
 from typing import Annotated, Literal, NotRequired, final
 

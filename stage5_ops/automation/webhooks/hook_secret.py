@@ -1,4 +1,4 @@
-"""Checks that a hook may use its secret, and decrypts that. Internal."""
+"""Checks that a hook may use its secret, and decrypts that."""
 
 from typing import cast
 

@@ -1,4 +1,4 @@
-"""The metric of webhooks, for task-managers. Internal."""
+"""The metric of webhooks, for task-managers."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""Reads the body of a signed delivery: its event, whether it matches the hook, and the parameters. Internal."""
+"""Reads the body of a signed delivery: its event, whether it matches the hook, and the parameters."""
 
 import json
 import re

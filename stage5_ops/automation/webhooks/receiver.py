@@ -1,4 +1,4 @@
-"""HookReceiver: decides on a delivery, in a task-manager. Internal.
+"""HookReceiver: decides on a delivery, in a task-manager.
 
 A delivery first reserves the id of its run. So copies that come at once, or after a crash, can only create that one
 run. Once the run exists, the reservation says so, and no longer depends on the run or on the job's revision.

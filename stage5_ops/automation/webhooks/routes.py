@@ -1,4 +1,4 @@
-"""Webhooks in the REST API: receive a delivery, and list the last ones. Internal."""
+"""Webhooks in the REST API: receive a delivery, and list the last ones."""
 
 import threading
 

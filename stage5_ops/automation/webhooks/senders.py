@@ -1,4 +1,4 @@
-"""Recognizes the sender of a request by its headers, in a task-api. Internal."""
+"""Recognizes the sender of a request by its headers, in a task-api."""
 
 import re
 from base64 import b64decode

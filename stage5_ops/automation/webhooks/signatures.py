@@ -1,4 +1,4 @@
-"""Checks that a delivery comes from somebody who has the secret. Only task-managers have its value. Internal."""
+"""Checks that a delivery comes from somebody who has the secret. Only task-managers have its value."""
 
 import hmac
 import re

@@ -1,4 +1,4 @@
-"""HookStore: which deliveries have come, and what became of them. Internal."""
+"""HookStore: which deliveries have come, and what became of them."""
 
 import json
 from collections.abc import Iterator

@@ -1,1 +1,1 @@
-"""The messages that agents and the server exchange over HTTP; see docs/reference/agent-protocol.md. Internal."""
+"""The messages that agents and the server exchange over HTTP; see docs/reference/agent-protocol.md."""

@@ -1,4 +1,4 @@
-"""Internal. The paths of artifacts: relative, with slashes between folders, and safe in URLs, terminals and pages."""
+"""The paths of artifacts: relative, with slashes between folders, and safe in URLs, terminals and pages."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""All requests of joined agents that need a credential. Internal."""
+"""All requests of joined agents that need a credential."""
 
 from typing import Any
 

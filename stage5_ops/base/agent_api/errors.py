@@ -1,4 +1,4 @@
-"""The refusals that a joined agent can get; see docs/reference/agent-protocol.md. Internal."""
+"""The refusals that a joined agent can get; see docs/reference/agent-protocol.md."""
 
 from common.domain.errors import Rejected, Unavailable, Unready
 

@@ -1,4 +1,4 @@
-"""Checks that an attempt may read the results of the tasks that it needs. Internal."""
+"""Checks that an attempt may read the results of the tasks that it needs."""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Decides whether a waiting poll is answered. Internal."""
+"""Decides whether a waiting poll is answered."""
 
 from stage5_ops.base.agent_api.protocol import DRAINED, WATCHED, PollAnswer
 

@@ -1,4 +1,4 @@
-"""Reads the body of an agent's request, and says what is wrong with it. Internal."""
+"""Reads the body of an agent's request, and says what is wrong with it."""
 
 from typing import Any
 

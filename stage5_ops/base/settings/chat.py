@@ -1,4 +1,4 @@
-"""The team's chat: the default receiver of a server without DTS_NOTIFY_URL. Internal."""
+"""The team's chat: the default receiver of a server without DTS_NOTIFY_URL."""
 
 from common.features.notifications.receivers import Notify
 

@@ -1,4 +1,4 @@
-"""SharedSettings: the records of all servers, what the store remembers, and the values that follow. Internal."""
+"""SharedSettings: the records of all servers, what the store remembers, and the values that follow."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""SettingsSync: publishes the settings of a process, and gives its store the limits that count. Internal."""
+"""SettingsSync: publishes the settings of a process, and gives its store the limits that count."""
 
 from common.process.service import Service
 from common.startup.limits import MIN_RETENTION

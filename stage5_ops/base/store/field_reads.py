@@ -1,4 +1,4 @@
-"""Reads some of the fields that fields.py declares, from one hash or from many. Internal."""
+"""Reads some of the fields that fields.py declares, from one hash or from many."""
 
 from collections.abc import Iterable, Sequence
 

@@ -1,4 +1,4 @@
-"""JobHash: the fields of a job's hash. Internal. StoredJob in automation/jobs/store.py adds the parsed definition."""
+"""JobHash: the fields of a job's hash. StoredJob in automation/jobs/store.py adds the parsed definition."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""StoredLease: the fields of an agent's lease. Internal."""
+"""StoredLease: the fields of an agent's lease."""
 
 import json
 from collections.abc import Mapping

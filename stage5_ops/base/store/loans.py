@@ -1,4 +1,4 @@
-"""Reads what decides whether a task of stage 5 may use a borrowed machine. Internal. It raises Unavailable."""
+"""Reads what decides whether a task of stage 5 may use a borrowed machine. It raises Unavailable."""
 
 from collections import defaultdict
 from collections.abc import Sequence

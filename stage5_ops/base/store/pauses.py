@@ -1,4 +1,4 @@
-"""Reads when jobs are paused, for pages that show past and future times. automation/pauses writes that. Internal."""
+"""Reads when jobs are paused, for pages that show past and future times. automation/pauses writes that."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""Reads some fields of workflows, or of runs that can be tasks or workflows. Internal."""
+"""Reads some fields of workflows, or of runs that can be tasks or workflows."""
 
 from collections.abc import Iterable, Sequence
 

@@ -1,4 +1,4 @@
-"""Reads some fields of schedules. Internal."""
+"""Reads some fields of schedules."""
 
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""StoredTask: the fields of a task's hash, for code that needs only some of them, or those that a Task lacks. Internal.
+"""StoredTask: the fields of a task's hash, for code that needs only some of them, or those that a Task lacks.
 
 common/store/codec.py converts a whole hash to a Task.
 """

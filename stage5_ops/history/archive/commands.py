@@ -1,4 +1,4 @@
-"""`dts archive off`. Internal."""
+"""`dts archive off`."""
 
 from pathlib import Path
 

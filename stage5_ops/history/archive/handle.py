@@ -1,4 +1,4 @@
-"""Internal. How operations and services reach the archive: through the store that they are given."""
+"""How operations and services reach the archive: through the store that they are given."""
 
 from common.store.tasks import TaskStore
 from stage5_ops.history.archive.opening import Archive

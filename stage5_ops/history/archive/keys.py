@@ -1,4 +1,4 @@
-"""The Redis keys of the archive, and its marks in hashes. Internal.
+"""The Redis keys of the archive, and its marks in hashes.
 
 The scripts that end tasks also build `archive:id`, `archive:queue` and `task:<id>:late`.
 """

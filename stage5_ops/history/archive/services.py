@@ -1,4 +1,4 @@
-"""The background services of the archive, which every task-manager with an archive runs. Internal."""
+"""The background services of the archive, which every task-manager with an archive runs."""
 
 from collections.abc import Sequence
 from contextlib import suppress

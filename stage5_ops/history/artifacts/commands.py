@@ -1,4 +1,4 @@
-"""`dts artifacts`. Internal."""
+"""`dts artifacts`."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Internal. Reads one file through the operations, a piece at a time."""
+"""Reads one file through the operations, a piece at a time."""
 
 import hashlib
 from collections.abc import Iterator

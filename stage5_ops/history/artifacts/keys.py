@@ -1,4 +1,4 @@
-"""Internal. The Redis keys of uploads."""
+"""The Redis keys of uploads."""
 
 VALUE = "value:"
 KEYS = {f"{VALUE}<taskId>:<n>": ("hash", "a large value of attempt n, from its upload until its result is stored")}

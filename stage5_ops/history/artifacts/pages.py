@@ -1,4 +1,4 @@
-"""Internal. The files of tasks in the console: the lists on the pages of tasks and workflows, and the download."""
+"""The files of tasks in the console: the lists on the pages of tasks and workflows, and the download."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Internal. The files of a task in the REST API."""
+"""The files of a task in the REST API."""
 
 from flask import Response
 

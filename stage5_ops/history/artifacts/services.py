@@ -1,4 +1,4 @@
-"""Internal. LostUploadScan: adds a warning to successful tasks whose files have not arrived."""
+"""LostUploadScan: adds a warning to successful tasks whose files have not arrived."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Internal. What `dts artifacts` does and prints."""
+"""What `dts artifacts` does and prints."""
 
 import threading
 from collections.abc import Collection, Iterator, Sequence

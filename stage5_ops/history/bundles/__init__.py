@@ -1,1 +1,1 @@
-"""Internal. Bundles: the files that jobs and tasks bring, in the archive's object store."""
+"""Bundles: the files that jobs and tasks bring, in the archive's object store."""

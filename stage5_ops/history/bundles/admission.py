@@ -1,4 +1,4 @@
-"""Internal. The check of `files` in the one admission."""
+"""The check of `files` in the one admission."""
 
 from common.domain.rights import Role
 from common.domain.tracing import caller

@@ -1,4 +1,4 @@
-"""Internal. BundleCleanup: deletes the bundles that nothing names, and notices lost ones.
+"""BundleCleanup: deletes the bundles that nothing names, and notices lost ones.
 
 A bundle goes in two steps, each after GRACE_PERIOD:
 

@@ -1,4 +1,4 @@
-"""Internal. Bundles in REST and RPC."""
+"""Bundles in REST and RPC."""
 
 from typing_extensions import TypedDict
 

@@ -1,4 +1,4 @@
-"""Internal. BundleDownloads: reads packed bundles in pieces, for people and for agents."""
+"""BundleDownloads: reads packed bundles in pieces, for people and for agents."""
 
 from base64 import b64encode
 

@@ -1,4 +1,4 @@
-"""Internal. The Redis keys of bundles."""
+"""The Redis keys of bundles."""
 
 KEYS = {
     "bundles:stored": ("hash", "id of a bundle -> the name of its object in the archive"),

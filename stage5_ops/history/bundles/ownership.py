@@ -1,4 +1,4 @@
-"""Internal. Which projects may read and use a bundle. Knowing its id is not enough.
+"""Which projects may read and use a bundle. Knowing its id is not enough.
 
 A bundle is stored once, and has a list of owners. An upload adds the projects of its sender as one owner: `billing`,
 `billing+shop`, or `*` for the whole server. Only a caller who has all these projects can read it then. When the sender

@@ -1,4 +1,4 @@
-"""Internal. Bundles in the console: their files, a file's text, and the changes from another bundle."""
+"""Bundles in the console: their files, a file's text, and the changes from another bundle."""
 
 import re
 from collections.abc import Sequence

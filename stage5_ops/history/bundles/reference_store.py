@@ -1,4 +1,4 @@
-"""Internal. Finds the definitions and runs that name bundles. All functions raise Unavailable.
+"""Finds the definitions and runs that name bundles. All functions raise Unavailable.
 
 Definitions are searched as text, so a damaged one, or one of a newer version, also keeps its bundles.
 """

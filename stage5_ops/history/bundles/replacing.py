@@ -1,4 +1,4 @@
-"""Internal. Gives stored tasks new code. They keep their ids, so an old and a new one can't both run."""
+"""Gives stored tasks new code. They keep their ids, so an old and a new one can't both run."""
 
 from common.domain.batches import batches
 from common.domain.errors import InvalidTask, NeedsAdmin

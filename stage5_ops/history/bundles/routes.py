@@ -1,4 +1,4 @@
-"""Internal. Bundles in the REST API."""
+"""Bundles in the REST API."""
 
 from base64 import b64decode
 from itertools import chain

@@ -1,4 +1,4 @@
-"""Internal. The clean-up of bundles, which every task-manager with an archive runs."""
+"""The clean-up of bundles, which every task-manager with an archive runs."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Internal. BundleIndex: which bundles are stored. It is in Redis, so admission works while the archive is down."""
+"""BundleIndex: which bundles are stored. It is in Redis, so admission works while the archive is down."""
 
 import re
 import secrets

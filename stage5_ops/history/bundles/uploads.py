@@ -1,4 +1,4 @@
-"""Internal. BundleUploads: collects the pieces of a bundle in the object store, and verifies it with the last one."""
+"""BundleUploads: collects the pieces of a bundle in the object store, and verifies it with the last one."""
 
 import hashlib
 import io

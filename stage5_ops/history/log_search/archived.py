@@ -1,4 +1,4 @@
-"""Internal. The part of a search that reads archived logs."""
+"""The part of a search that reads archived logs."""
 
 from collections.abc import Callable
 from functools import partial

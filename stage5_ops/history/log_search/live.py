@@ -1,4 +1,4 @@
-"""Internal. The parts of a search that read the logs in Redis."""
+"""The parts of a search that read the logs in Redis."""
 
 from collections.abc import Callable
 from functools import cached_property

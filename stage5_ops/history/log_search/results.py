@@ -1,4 +1,4 @@
-"""Internal. What a search in output takes and returns."""
+"""What a search in output takes and returns."""
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass

@@ -1,4 +1,4 @@
-"""Internal. The search in output in the REST API."""
+"""The search in output in the REST API."""
 
 from pydantic import Field
 

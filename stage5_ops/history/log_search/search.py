@@ -1,4 +1,4 @@
-"""Internal. One search in output: its parts, their order, and its time limit."""
+"""One search in output: its parts, their order, and its time limit."""
 
 from collections.abc import Callable
 from dataclasses import replace

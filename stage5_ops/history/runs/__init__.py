@@ -1,1 +1,1 @@
-"""Finds and reads runs, in Redis and in the archive. Internal."""
+"""Finds and reads runs, in Redis and in the archive."""

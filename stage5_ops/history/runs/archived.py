@@ -1,4 +1,4 @@
-"""Adds the runs in the archive to those that Redis has of a job. Internal."""
+"""Adds the runs in the archive to those that Redis has of a job."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

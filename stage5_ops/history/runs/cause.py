@@ -1,4 +1,4 @@
-"""The cause of a failed run, for the headline of its page and for its message. Internal."""
+"""The cause of a failed run, for the headline of its page and for its message."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

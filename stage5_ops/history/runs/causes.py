@@ -1,4 +1,4 @@
-"""Groups the failures on the start page by their cause. Internal."""
+"""Groups the failures on the start page by their cause."""
 
 import hashlib
 import re

@@ -1,4 +1,4 @@
-"""Reads the steps of many child runs together, for the table on the page of their outer run. Internal."""
+"""Reads the steps of many child runs together, for the table on the page of their outer run."""
 
 from collections.abc import Sequence
 from typing import TypedDict

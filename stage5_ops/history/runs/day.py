@@ -1,4 +1,4 @@
-"""Reads what is running, what failed in the last 24 hours, and a timeline of them and the next 24. Internal."""
+"""Reads what is running, what failed in the last 24 hours, and a timeline of them and the next 24."""
 
 import json
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Internal. RunFinder: finds the tasks of some jobs in the indexes of those jobs.
+"""RunFinder: finds the tasks of some jobs in the indexes of those jobs.
 
 A search through all tasks would not do for a runner: its cursors would name foreign tasks, its empty pages would count
 them, and a runner with few runs would wait for all of them to be read.

@@ -1,4 +1,4 @@
-"""The runs that schedules will start in the next 24 hours. Internal."""
+"""The runs that schedules will start in the next 24 hours."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress

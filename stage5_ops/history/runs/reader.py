@@ -1,4 +1,4 @@
-"""RunReader: reads runs by their job or by reference, from Redis and the archive. Internal."""
+"""RunReader: reads runs by their job or by reference, from Redis and the archive."""
 
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The tasks that run or have failed lately, by their job or schedule. Internal."""
+"""The tasks that run or have failed lately, by their job or schedule."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

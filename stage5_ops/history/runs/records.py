@@ -1,4 +1,4 @@
-"""What is read of runs, in Redis and in the archive alike. Internal."""
+"""What is read of runs, in Redis and in the archive alike."""
 
 import json
 from collections.abc import Mapping, Sequence

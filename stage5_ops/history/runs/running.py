@@ -1,4 +1,4 @@
-"""The runs that are running now, for the start page. Internal."""
+"""The runs that are running now, for the start page."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, TypedDict

@@ -1,4 +1,4 @@
-"""Reads how each step has ended in several runs, for the grid on the page of their job. Internal."""
+"""Reads how each step has ended in several runs, for the grid on the page of their job."""
 
 from collections.abc import Hashable, Sequence
 from typing import NotRequired, TypedDict

@@ -1,4 +1,4 @@
-"""Reads from Redis which runs the jobs have. Internal. All functions raise Unavailable, and write nothing."""
+"""Reads from Redis which runs the jobs have. All functions raise Unavailable, and write nothing."""
 
 import json
 from typing import Any

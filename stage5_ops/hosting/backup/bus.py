@@ -1,4 +1,4 @@
-"""Stores the results and output that waited in the Redis bus at the time of a backup. Internal.
+"""Stores the results and output that waited in the Redis bus at the time of a backup.
 
 The restored system may use Kafka, and would then never read these lists.
 """

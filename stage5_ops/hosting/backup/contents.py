@@ -1,4 +1,4 @@
-"""Reads all that a restore would write, so that a bad file is refused first, and by `--check`, too. Internal.
+"""Reads all that a restore would write, so that a bad file is refused first, and by `--check`, too.
 
 The checksum only proves that the file is as it was written. Another program may have written it.
 """

@@ -1,7 +1,7 @@
 """The backup file: a ZIP archive whose comment has the format number and the SHA-256 of all bytes before the digest.
 
 Its members are STORE, MANIFEST, the archive's ROWS and OBJECTS, and the secret keys below KEYS. Readers ignore members
-that they don't know; one that must not be ignored needs a new FORMAT. Internal.
+that they don't know; one that must not be ignored needs a new FORMAT.
 """
 
 import errno

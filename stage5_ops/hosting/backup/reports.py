@@ -1,4 +1,4 @@
-"""What `dts backup` and `dts restore` print. Internal."""
+"""What `dts backup` and `dts restore` print."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Restores a backup into an empty store, and leaves that on hold. Internal.
+"""Restores a backup into an empty store, and leaves that on hold.
 
 The hold is written first, marked as incomplete, and the mark is removed last. So an interrupted restore starts nothing,
 can't be resumed, and is recognized by the next one, which starts over.

@@ -1,4 +1,4 @@
-"""Writes a backup of a running system. Internal."""
+"""Writes a backup of a running system."""
 
 import dataclasses
 import zipfile

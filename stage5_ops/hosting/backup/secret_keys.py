@@ -1,4 +1,4 @@
-"""The secret keys of a data directory, like the key of its CA and the RPC secret, in a backup. Internal."""
+"""The secret keys of a data directory, like the key of its CA and the RPC secret, in a backup."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Which Redis keys a backup contains. Internal."""
+"""Which Redis keys a backup contains."""
 
 from common.store.keys import Keys
 from dts_tools.doctor.keyspace import KeyKind, KeySpace

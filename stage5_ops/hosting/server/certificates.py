@@ -45,7 +45,7 @@ _WRITE_ADVICE = "check the free space, and who owns the directory"
 
 @dataclass(frozen=True)
 class CertificateAuthority:
-    """A CA in a folder. Internal. All methods raise BadSetting. `now` is the current time unless it is given."""
+    """A CA in a folder. All methods raise BadSetting. `now` is the current time unless it is given."""
 
     path: Path
     """The file with its certificate, which clients trust."""
@@ -131,7 +131,7 @@ class CertificateAuthority:
 
 
 def machine_names() -> list[str]:
-    """Return the names and addresses by which this machine can be reached. Internal."""
+    """Return the names and addresses by which this machine can be reached."""
     host = socket.gethostname()
     names = [name.lower() for name in (host, host.partition(".")[0], _full_name(host))]
     addresses = [

@@ -1,4 +1,4 @@
-"""Gives the local agent a control group of its own, as a systemd unit does for other agents. Internal.
+"""Gives the local agent a control group of its own, as a systemd unit does for other agents.
 
 In cgroup v2, a group that has processes can't limit the memory of its subgroups. So the agent can't share its group
 with the other parts of the server.

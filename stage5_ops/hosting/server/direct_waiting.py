@@ -1,4 +1,4 @@
-"""DirectWaiting: the API of `dts server` waits for tasks and assignments at the store itself. Internal.
+"""DirectWaiting: the API of `dts server` waits for tasks and assignments at the store itself.
 
 These calls were most of the RPC calls of a run. All changes of tasks, secrets and the archive stay with task-managers.
 """

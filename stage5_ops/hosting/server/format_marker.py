@@ -1,4 +1,4 @@
-"""FormatMarker: raises the format of a data directory when its store gets the first project. Internal."""
+"""FormatMarker: raises the format of a data directory when its store gets the first project."""
 
 from common.features.upgrades.versions import PROJECTS
 from common.process.service import SLEEP_UNTIL_WOKEN, Service

@@ -1,4 +1,4 @@
-"""RestStore: what a resting server needs from its own store. Internal."""
+"""RestStore: what a resting server needs from its own store."""
 
 import json
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""SharedKeys: the files that all servers of one store need: the RPC secret, the CA, the keys of secrets. Internal."""
+"""SharedKeys: the files that all servers of one store need: the RPC secret, the CA, the keys of secrets."""
 
 import base64
 import hashlib

@@ -1,4 +1,4 @@
-"""ServerStore: what `dts server` reads and writes in Redis about itself. Internal."""
+"""ServerStore: what `dts server` reads and writes in Redis about itself."""
 
 import json
 from collections.abc import Mapping, Sequence

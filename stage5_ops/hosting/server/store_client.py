@@ -1,4 +1,4 @@
-"""The client with which the server's parts use the embedded store. Internal."""
+"""The client with which the server's parts use the embedded store."""
 
 import socket
 import struct

@@ -1,4 +1,4 @@
-"""Supervisor: runs parts as forks of this process, restarts those that die, and stops them in order. Internal.
+"""Supervisor: runs parts as forks of this process, restarts those that die, and stops them in order.
 
 No other thread of it takes locks, so that it can fork at any time. The kernel kills the parts if it is killed.
 """

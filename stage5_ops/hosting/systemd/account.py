@@ -1,4 +1,4 @@
-"""The account of system services: creates it, and checks that it can use the files of a service. Internal."""
+"""The account of system services: creates it, and checks that it can use the files of a service."""
 
 import os
 import pwd

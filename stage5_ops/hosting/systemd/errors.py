@@ -1,4 +1,4 @@
-"""The errors of `dts service` that have their own exit codes. Internal."""
+"""The errors of `dts service` that have their own exit codes."""
 
 from common.domain.errors import DtsError
 

@@ -1,4 +1,4 @@
-"""Checks a service, and writes and removes its files. It never deletes data or settings. Internal."""
+"""Checks a service, and writes and removes its files. It never deletes data or settings."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""What `dts service install` prints at its end. Internal."""
+"""What `dts service install` prints at its end."""
 
 import os
 import pwd

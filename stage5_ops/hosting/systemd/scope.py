@@ -1,4 +1,4 @@
-"""Where a service keeps its files: a system service for root, a user service for everybody else. Internal."""
+"""Where a service keeps its files: a system service for root, a user service for everybody else."""
 
 import os
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""ServerOptions: the options of `dts server` in its unit, and which of them a cluster's member keeps. Internal."""
+"""ServerOptions: the options of `dts server` in its unit, and which of them a cluster's member keeps."""
 
 import shlex
 from collections.abc import Sequence

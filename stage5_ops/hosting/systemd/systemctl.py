@@ -1,4 +1,4 @@
-"""Starts and stops services with `systemctl`, and explains its failures. Internal."""
+"""Starts and stops services with `systemctl`, and explains its failures."""
 
 import subprocess
 import threading

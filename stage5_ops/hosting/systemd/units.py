@@ -1,4 +1,4 @@
-"""The text of the systemd units for `dts server` and for an agent. Internal."""
+"""The text of the systemd units for `dts server` and for an agent."""
 
 import re
 from dataclasses import dataclass

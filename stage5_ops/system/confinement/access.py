@@ -1,4 +1,4 @@
-"""Internal. Gives an API the rules for runners, projects and the tokens of attempts."""
+"""Gives an API the rules for runners, projects and the tokens of attempts."""
 
 from dataclasses import replace
 from functools import lru_cache

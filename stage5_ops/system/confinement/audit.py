@@ -1,4 +1,4 @@
-"""Internal. The audit log by project: an entry belongs to the project of what was changed, whoever changed it."""
+"""The audit log by project: an entry belongs to the project of what was changed, whoever changed it."""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

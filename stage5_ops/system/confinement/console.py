@@ -1,4 +1,4 @@
-"""Internal. Tells the console which projects a visitor can choose, and which project a page is about."""
+"""Tells the console which projects a visitor can choose, and which project a page is about."""
 
 from contextlib import suppress
 

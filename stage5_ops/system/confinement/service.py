@@ -1,4 +1,4 @@
-"""Internal. The one check: every call of a runner, or of somebody with a project, passes ConfinedService.
+"""The one check: every call of a runner, or of somebody with a project, passes ConfinedService.
 
 The declaration of the operation says where its project comes from; see common.features.operations.declarations.From.
 

@@ -1,4 +1,4 @@
-"""Internal. Keeps one team from taking all the slots that a task-api has for streams and long polls."""
+"""Keeps one team from taking all the slots that a task-api has for streams and long polls."""
 
 import threading
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Internal. Keeps one team from occupying all request workers of a task-api."""
+"""Keeps one team from occupying all request workers of a task-api."""
 
 import threading
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""ArchiveMonitor: the state of the archive, as metrics and for the console. Internal."""
+"""ArchiveMonitor: the state of the archive, as metrics and for the console."""
 
 import threading
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""The metrics of joined agents, which open no port. Internal.
+"""The metrics of joined agents, which open no port.
 
 They have the names of a direct agent's metrics, summed over all joined agents, so that sums over agents include them.
 """

@@ -1,4 +1,4 @@
-"""Puts the planned runs in order of time, for the start page. Internal."""
+"""Puts the planned runs in order of time, for the start page."""
 
 from dataclasses import dataclass
 

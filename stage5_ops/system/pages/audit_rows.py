@@ -1,4 +1,4 @@
-"""Groups the entries of the audit log into rows: one for each request, with a sentence for each verb. Internal."""
+"""Groups the entries of the audit log into rows: one for each request, with a sentence for each verb."""
 
 from collections.abc import Iterable
 from contextlib import suppress

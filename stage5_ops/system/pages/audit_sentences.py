@@ -1,4 +1,4 @@
-"""Says in words what the entries of the audit log record, like "Deleted the job report". Internal.
+"""Says in words what the entries of the audit log record, like "Deleted the job report".
 
 The text `audit.did.<verb>` has {what}, like "the job report" or "3 jobs (a, b, c)", or {names} without the noun.
 """

@@ -1,4 +1,4 @@
-"""Holds back the runs of a bulk retry that a person must see first. Internal."""
+"""Holds back the runs of a bulk retry that a person must see first."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""Finds the runs for an action on all matches of the list's filter. Internal.
+"""Finds the runs for an action on all matches of the list's filter.
 
 It reads only the statuses that the action can change, so that no number of other runs can use up its time.
 A query with statuses has other rules for times and workflows than one without, and this module makes up for both.

@@ -1,4 +1,4 @@
-"""Internal. Sends a task's output to the page's script, as server-sent events with pieces of decoded text."""
+"""Sends a task's output to the page's script, as server-sent events with pieces of decoded text."""
 
 import logging
 from collections.abc import Callable, Iterator

@@ -1,4 +1,4 @@
-"""Words the warnings about a retry for the page of a run, where nobody has asked for one yet. Internal."""
+"""Words the warnings about a retry for the page of a run, where nobody has asked for one yet."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""What the user can do with a run, and which of that is recommended. Internal."""
+"""What the user can do with a run, and which of that is recommended."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

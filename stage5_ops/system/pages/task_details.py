@@ -1,4 +1,4 @@
-"""Internal. Reads what a run's page shows of one task: its attempts, the scheduler's reasons, and its output."""
+"""Reads what a run's page shows of one task: its attempts, the scheduler's reasons, and its output."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""`dts status` and `dts silence`. Internal."""
+"""`dts status` and `dts silence`."""
 
 import shlex
 import threading

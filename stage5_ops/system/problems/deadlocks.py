@@ -1,4 +1,4 @@
-"""Ends the wait of a parent whose children can't start, because waiting parents hold what they need. Internal.
+"""Ends the wait of a parent whose children can't start, because waiting parents hold what they need.
 
 Only a request that waits makes a task a waiting parent. Any other task is expected to end, and to free its slots.
 """

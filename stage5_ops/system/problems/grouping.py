@@ -1,4 +1,4 @@
-"""Bounds the number of problems, because each one costs a message, and slows all projects. Internal."""
+"""Bounds the number of problems, because each one costs a message, and slows all projects."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The Redis keys of problems. Internal."""
+"""The Redis keys of problems."""
 
 from common.store.keys import Keys
 

@@ -1,4 +1,4 @@
-"""Decides who gets which message about a problem. Internal."""
+"""Decides who gets which message about a problem."""
 
 import logging
 from collections.abc import Iterator, Mapping, Sequence

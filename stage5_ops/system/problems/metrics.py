@@ -1,4 +1,4 @@
-"""The metrics of problems. Internal."""
+"""The metrics of problems."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""What the people of some projects see of the problems, and of the overview of the system. Internal."""
+"""What the people of some projects see of the problems, and of the overview of the system."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace

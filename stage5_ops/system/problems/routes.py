@@ -1,4 +1,4 @@
-"""Problems in the REST API. Internal."""
+"""Problems in the REST API."""
 
 from pydantic import ConfigDict, Field
 

@@ -1,4 +1,4 @@
-"""ExpectedServers: each `dts server` that has started on a shared store, and so is missed when it is away. Internal."""
+"""ExpectedServers: each `dts server` that has started on a shared store, and so is missed when it is away."""
 
 import json
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Stores the list of problems, who was notified of each, and which are silenced. Internal."""
+"""Stores the list of problems, who was notified of each, and which are silenced."""
 
 import json
 import logging

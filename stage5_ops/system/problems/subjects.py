@@ -1,4 +1,4 @@
-"""Which problem a silence names, and whether it can be silenced before it begins. Internal."""
+"""Which problem a silence names, and whether it can be silenced before it begins."""
 
 from common.features.stage5.teams.projects import Ownership, project_of_name
 from common.features.stage5.teams.scope import callers_project, scope

@@ -1,4 +1,4 @@
-"""`dts project add`, `list`, `get`, `set`, `remove`. Internal."""
+"""`dts project add`, `list`, `get`, `set`, `remove`."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast

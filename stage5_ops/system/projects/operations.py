@@ -1,4 +1,4 @@
-"""The operations on projects. Internal."""
+"""The operations on projects."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""The pages of projects: the list, and each project with its machines, tokens, quotas and receiver. Internal."""
+"""The pages of projects: the list, and each project with its machines, tokens, quotas and receiver."""
 
 import re
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Projects in the REST API. Internal."""
+"""Projects in the REST API."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any

@@ -1,4 +1,4 @@
-"""The background service of every task-manager that updates the default quotas of projects. Internal."""
+"""The background service of every task-manager that updates the default quotas of projects."""
 
 from collections.abc import Sequence
 

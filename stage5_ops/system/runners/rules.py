@@ -1,4 +1,4 @@
-"""Internal. The routes and pages that runners may use. All others answer them with 403.
+"""The routes and pages that runners may use. All others answer them with 403.
 
 Their handlers need no checks of their own: they get a ConfinedService, which has only the runner's jobs and runs.
 Those for sessions use a SessionDirectory, which has only the caller's own.

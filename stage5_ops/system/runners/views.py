@@ -1,4 +1,4 @@
-"""Internal. What a runner sees of its jobs and their runs: parameters, status and output, but not the definition.
+"""What a runner sees of its jobs and their runs: parameters, status and output, but not the definition.
 
 Everything here lists what is shown, so a field that is added later stays hidden until it is added here.
 """

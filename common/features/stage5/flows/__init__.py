@@ -1,1 +1,1 @@
-"""The values that flow between the steps of a workflow. Internal."""
+"""The values that flow between the steps of a workflow."""

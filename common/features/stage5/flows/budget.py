@@ -1,4 +1,4 @@
-"""The errors for a run with too many tasks. Internal."""
+"""The errors for a run with too many tasks."""
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer

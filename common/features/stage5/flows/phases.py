@@ -1,4 +1,4 @@
-"""The phases of a step that the server has to prepare or end. Internal."""
+"""The phases of a step that the server has to prepare or end."""
 
 from common.text.phrases import phrase
 

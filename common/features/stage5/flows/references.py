@@ -1,4 +1,4 @@
-"""References from a step to a value: {from: PARAMETER} or {task: STEP}, with a JSON pointer in `at`. Internal."""
+"""References from a step to a value: {from: PARAMETER} or {task: STEP}, with a JSON pointer in `at`."""
 
 import json
 import math

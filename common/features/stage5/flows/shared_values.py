@@ -1,4 +1,4 @@
-"""Reads the large values that many tasks of a workflow share in stage 5. Internal.
+"""Reads the large values that many tasks of a workflow share in stage 5.
 
 Such a task has a placeholder for each of them in `env` or `kwargs`, and its field SHARED says where they are stored.
 stage5_ops/automation/jobs/flows/sharing.py writes them.

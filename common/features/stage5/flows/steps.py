@@ -1,4 +1,4 @@
-"""What a task of a workflow leaves to the server, which decides it when the task's needs have ended. Internal."""
+"""What a task of a workflow leaves to the server, which decides it when the task's needs have ended."""
 
 import json
 from collections.abc import Mapping, Sequence

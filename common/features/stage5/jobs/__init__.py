@@ -1,1 +1,1 @@
-"""What a run records about its job, its parameters and its approval. Internal."""
+"""What a run records about its job, its parameters and its approval."""

@@ -1,4 +1,4 @@
-"""The JSON that tasks and workflows have as runs of a job. Internal."""
+"""The JSON that tasks and workflows have as runs of a job."""
 
 from typing import Annotated, Any, NotRequired, TypedDict
 

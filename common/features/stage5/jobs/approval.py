@@ -1,4 +1,4 @@
-"""The state of the approval of a job's task. Internal."""
+"""The state of the approval of a job's task."""
 
 import json
 from typing import Any

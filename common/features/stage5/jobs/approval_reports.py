@@ -1,4 +1,4 @@
-"""Reports on the approvals of a run: what waits, and who has decided. Internal."""
+"""Reports on the approvals of a run: what waits, and who has decided."""
 
 import json
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""What a task or workflow records if it is a run of a job. Internal."""
+"""What a task or workflow records if it is a run of a job."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -113,11 +113,11 @@ class MayBeRun(BaseModel):
 
     @property
     def start_fields(self) -> Mapping[str, str]:
-        """Further fields of its hash, which StoredRun declares. Internal."""
+        """Further fields of its hash, which StoredRun declares."""
         return cast(Mapping[str, str], vars(self).get("_start_fields", {}))
 
     def with_start_field(self, name: str, value: str) -> Self:
-        """Return a copy that has this field too. Without a value, return it as it is. Internal."""
+        """Return a copy that has this field too. Without a value, return it as it is."""
         return self._marked("_start_fields", {**self.start_fields, name: value} if value else None)
 
     @property

@@ -1,4 +1,4 @@
-"""Reads why the store has refused a run of a job with `once` (common/store/scripts/stage5/once.lua). Internal."""
+"""Reads why the store has refused a run of a job with `once` (common/store/scripts/stage5/once.lua)."""
 
 from typing import Literal, NamedTuple, cast
 

@@ -1,4 +1,4 @@
-"""The jobs behind a task that another task has submitted. Internal."""
+"""The jobs behind a task that another task has submitted."""
 
 import json
 from typing import NamedTuple

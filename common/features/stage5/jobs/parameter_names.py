@@ -1,4 +1,4 @@
-"""The names of the parameters of jobs and steps. Internal."""
+"""The names of the parameters of jobs and steps."""
 
 import re
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Repeat: work that a start does a second time (stage5_ops/automation/jobs/repeats.py). Internal."""
+"""Repeat: work that a start does a second time (stage5_ops/automation/jobs/repeats.py)."""
 
 from collections.abc import Sequence
 from typing import Literal, NotRequired, TypedDict

@@ -1,4 +1,4 @@
-"""Notes for commands and pages about the revisions of jobs. Internal."""
+"""Notes for commands and pages about the revisions of jobs."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any

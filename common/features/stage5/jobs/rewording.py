@@ -1,4 +1,4 @@
-"""Recognizes revisions of a job that change only texts for people. Such a change costs no run its secrets. Internal."""
+"""Recognizes revisions of a job that change only texts for people. Such a change costs no run its secrets."""
 
 import json
 from collections.abc import Mapping, Sequence

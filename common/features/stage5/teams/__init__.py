@@ -1,1 +1,1 @@
-"""The projects of teams: who owns a name, a run or a machine. Internal."""
+"""The projects of teams: who owns a name, a run or a machine."""

@@ -1,4 +1,4 @@
-"""Advice about the machines and names of projects. Internal."""
+"""Advice about the machines and names of projects."""
 
 import re
 from collections.abc import Collection

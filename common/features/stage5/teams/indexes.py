@@ -1,4 +1,4 @@
-"""Reads the part of an index that belongs to some projects of stage 5. Internal.
+"""Reads the part of an index that belongs to some projects of stage 5.
 
 scripts/stage5/project_indexes.lua keeps these indexes.
 """

@@ -1,4 +1,4 @@
-"""Names: finds the project that owns a job, schedule, secret or calendar in stage 5. Internal."""
+"""Names: finds the project that owns a job, schedule, secret or calendar in stage 5."""
 
 from collections.abc import Iterable
 from functools import cached_property

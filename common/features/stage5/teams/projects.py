@@ -1,4 +1,4 @@
-"""Projects let several teams share one server (docs/projects.md). These are their types. Internal."""
+"""Projects let several teams share one server (docs/projects.md). These are their types."""
 
 import re
 from collections.abc import Container, Mapping

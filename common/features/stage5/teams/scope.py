@@ -1,4 +1,4 @@
-"""The projects and rights of the current caller, for operations with `project=From.SCOPE`. Internal."""
+"""The projects and rights of the current caller, for operations with `project=From.SCOPE`."""
 
 from collections.abc import Collection
 

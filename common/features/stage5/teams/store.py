@@ -1,4 +1,4 @@
-"""Reads the projects of stage 5, and the owners of machines. Internal. All functions raise Unavailable."""
+"""Reads the projects of stage 5, and the owners of machines. All functions raise Unavailable."""
 
 import json
 from dataclasses import dataclass

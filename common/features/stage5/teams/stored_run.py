@@ -1,4 +1,4 @@
-"""StoredRun: what stage 5 reads from the hashes of both tasks and workflows. Internal."""
+"""StoredRun: what stage 5 reads from the hashes of both tasks and workflows."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from common.transports.redis.fields import Field, flag_field, mark_field, number
 
 @dataclass(frozen=True, slots=True)
 class StoredRun:
-    """The fields that the hashes of tasks and of workflows have in common. Internal."""
+    """The fields that the hashes of tasks and of workflows have in common."""
 
     fields: Mapping[str, str]
 

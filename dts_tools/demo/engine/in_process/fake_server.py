@@ -1,4 +1,4 @@
-"""The server of fakeredis, made safe for threads that connect at the same time. Internal."""
+"""The server of fakeredis, made safe for threads that connect at the same time."""
 
 from fakeredis import FakeServer  # noqa: TID251  the one place that uses it
 

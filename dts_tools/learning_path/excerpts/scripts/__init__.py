@@ -1,1 +1,1 @@
-"""Internal. The texts that explain the Lua script of each stage."""
+"""The texts that explain the Lua script of each stage."""

@@ -1,4 +1,4 @@
-"""Internal. The two steps of the device flow.
+"""The two steps of the device flow.
 
 The API talks to the provider, so clients need neither the client secret nor a route to the provider. It stores nothing
 between the steps, so any API can answer each of them.

@@ -1,4 +1,4 @@
-"""Internal. The device flow in the REST API. Its routes need no token."""
+"""The device flow in the REST API. Its routes need no token."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

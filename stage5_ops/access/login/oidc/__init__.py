@@ -1,1 +1,1 @@
-"""Internal. All that talks to the provider. Only this folder imports Authlib and joserfc."""
+"""All that talks to the provider. Only this folder imports Authlib and joserfc."""

@@ -1,4 +1,4 @@
-"""Internal. Reads a person's name and groups from the provider's claims."""
+"""Reads a person's name and groups from the provider's claims."""
 
 from collections.abc import Callable, Mapping
 from typing import Any

@@ -1,4 +1,4 @@
-"""Internal. Provider: discovery, the requests of a login, and the check of ID tokens."""
+"""Provider: discovery, the requests of a login, and the check of ID tokens."""
 
 import base64
 from collections.abc import Mapping

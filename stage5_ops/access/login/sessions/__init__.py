@@ -1,1 +1,1 @@
-"""Internal. The routes and pages that list and end sessions."""
+"""The routes and pages that list and end sessions."""

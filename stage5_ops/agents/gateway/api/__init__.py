@@ -1,1 +1,1 @@
-"""How a task-api serves joined agents over HTTP. Internal."""
+"""How a task-api serves joined agents over HTTP."""

@@ -1,4 +1,4 @@
-"""Finds the new connections that have waited too long to be worth a TLS handshake. Internal.
+"""Finds the new connections that have waited too long to be worth a TLS handshake.
 
 An agent whose request times out connects again. If the kernel's queue of new connections takes longer than that time
 limit, each handshake is for a client that has left, and the queue never gets shorter.

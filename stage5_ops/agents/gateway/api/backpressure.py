@@ -1,4 +1,4 @@
-"""Backpressure: a task-api that is behind answers batches of submissions late, so their senders slow down. Internal.
+"""Backpressure: a task-api that is behind answers batches of submissions late, so their senders slow down.
 
 It does not refuse them with Retry-After, because dts_client gives up after four tries, and curl after one.
 """

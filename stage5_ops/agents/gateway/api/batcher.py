@@ -1,4 +1,4 @@
-"""Batcher: a queue whose own few threads serve its items in batches, oldest first. Internal."""
+"""Batcher: a queue whose own few threads serve its items in batches, oldest first."""
 
 import logging
 import threading

@@ -1,4 +1,4 @@
-"""KnownCredentials: finds out whose request it is, before a large body is read. Internal."""
+"""KnownCredentials: finds out whose request it is, before a large body is read."""
 
 import threading
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""AgentLimits: no agent can use up the threads, connections or time that others need. Internal."""
+"""AgentLimits: no agent can use up the threads, connections or time that others need."""
 
 import resource
 import threading

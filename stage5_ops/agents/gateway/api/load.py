@@ -1,4 +1,4 @@
-"""Load: which requests of a task-api are late, and which must give way to them. Internal."""
+"""Load: which requests of a task-api are late, and which must give way to them."""
 
 import threading
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""AgentApi: serves /agent/ in front of the REST API. Internal.
+"""AgentApi: serves /agent/ in front of the REST API.
 
 It is plain WSGI: agents need none of the API's tokens, sessions or CORS, and must not wait in its queue for people.
 """

@@ -1,4 +1,4 @@
-"""LongPolls: lets the polls of agents wait, without a thread for each. Internal."""
+"""LongPolls: lets the polls of agents wait, without a thread for each."""
 
 import logging
 import threading

@@ -1,4 +1,4 @@
-"""RequestQueue: holds the requests of agents without threads, and passes them to task-managers in batches. Internal."""
+"""RequestQueue: holds the requests of agents without threads, and passes them to task-managers in batches."""
 
 import logging
 import threading

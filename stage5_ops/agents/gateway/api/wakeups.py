@@ -1,4 +1,4 @@
-"""WakeupReader: wakes the polls of agents for which a scheduler has news. Internal."""
+"""WakeupReader: wakes the polls of agents for which a scheduler has news."""
 
 import logging
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""AgentWorker: serves the small requests of agents in gunicorn's event loop, so that they need no threads. Internal.
+"""AgentWorker: serves the small requests of agents in gunicorn's event loop, so that they need no threads.
 
 With a thread for each request, a thousand agents that ask at once spend the processor on switching between threads.
 """

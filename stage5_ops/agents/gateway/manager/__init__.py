@@ -1,1 +1,1 @@
-"""What a task-manager does for the requests of joined agents. Internal."""
+"""What a task-manager does for the requests of joined agents."""

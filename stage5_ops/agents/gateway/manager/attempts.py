@@ -1,4 +1,4 @@
-"""JoinedAttempts: `start`, `output` and `report`. Internal.
+"""JoinedAttempts: `start`, `output` and `report`.
 
 An agent learns nothing about other tasks: whatever is not its own is answered FENCED, whether it exists or not.
 """

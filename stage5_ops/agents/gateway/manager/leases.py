@@ -1,4 +1,4 @@
-"""JoinedLeases: `lease`, `renew`, `release` and `poll`. Internal."""
+"""JoinedLeases: `lease`, `renew`, `release` and `poll`."""
 
 import json
 import logging

@@ -1,4 +1,4 @@
-"""JoinedNeeds: the results that come with `start`, and `needs` for the others. Internal.
+"""JoinedNeeds: the results that come with `start`, and `needs` for the others.
 
 An agent reads only what one of its running attempts needs. Nothing is kept between requests, so nothing can be stale.
 """

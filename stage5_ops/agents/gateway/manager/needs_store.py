@@ -1,4 +1,4 @@
-"""NeedsStore: reads small results of needed tasks whole, with one script. Internal."""
+"""NeedsStore: reads small results of needed tasks whole, with one script."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

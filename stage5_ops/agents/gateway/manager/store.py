@@ -1,4 +1,4 @@
-"""GatewayStore: what task-managers read and write in Redis for the requests of joined agents. Internal."""
+"""GatewayStore: what task-managers read and write in Redis for the requests of joined agents."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""AbsenceScan: follows the joined agents, and acts on those that are silent, revoked or lost. Internal."""
+"""AbsenceScan: follows the joined agents, and acts on those that are silent, revoked or lost."""
 
 import logging
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""JoinedScheduling: connects the parts of this folder with a scheduler. Internal."""
+"""JoinedScheduling: connects the parts of this folder with a scheduler."""
 
 from collections.abc import Iterable, Mapping
 from functools import partial

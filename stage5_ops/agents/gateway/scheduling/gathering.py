@@ -1,4 +1,4 @@
-"""Gathering: lets the leader assign a quick stream of single tasks in batches. Internal.
+"""Gathering: lets the leader assign a quick stream of single tasks in batches.
 
 Assigning, starting and reporting a batch takes as many requests and syncs as doing so for one task.
 """

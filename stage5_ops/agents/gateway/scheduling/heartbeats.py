@@ -1,4 +1,4 @@
-"""The heartbeats of joined agents, which come with their renewals, beside those on the bus. Internal."""
+"""The heartbeats of joined agents, which come with their renewals, beside those on the bus."""
 
 from common.clock import Clock
 from common.contracts import Bus, Candidate

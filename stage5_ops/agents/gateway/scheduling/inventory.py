@@ -1,4 +1,4 @@
-"""InventoryScan: compares the heartbeats of joined agents with the store. Internal."""
+"""InventoryScan: compares the heartbeats of joined agents with the store."""
 
 import logging
 from collections.abc import Mapping, Set

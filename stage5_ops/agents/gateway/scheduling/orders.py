@@ -1,4 +1,4 @@
-"""Sends control messages to direct agents over the bus, and wakes joined ones. Internal."""
+"""Sends control messages to direct agents over the bus, and wakes joined ones."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""RegistryWithJoined: shows joined agents to a scheduler as if they were registered. Internal."""
+"""RegistryWithJoined: shows joined agents to a scheduler as if they were registered."""
 
 import threading
 from collections.abc import Callable, Iterable, Mapping

@@ -1,4 +1,4 @@
-"""Roster: the joined agents as the store has them, and which of them are silent or lost. Internal."""
+"""Roster: the joined agents as the store has them, and which of them are silent or lost."""
 
 import json
 import threading

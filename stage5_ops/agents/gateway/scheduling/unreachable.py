@@ -1,4 +1,4 @@
-"""UnreachableScan: takes back the unstarted tasks of direct agents that are cut off from Kafka. Internal."""
+"""UnreachableScan: takes back the unstarted tasks of direct agents that are cut off from Kafka."""
 
 import logging
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""UnstartedScan: takes back the tasks that a joined agent does not start, although it renews its lease. Internal."""
+"""UnstartedScan: takes back the tasks that a joined agent does not start, although it renews its lease."""
 
 import logging
 

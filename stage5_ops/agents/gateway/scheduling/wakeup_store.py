@@ -1,4 +1,4 @@
-"""Wakeups: lets the long polls of joined agents look at the store again. Internal."""
+"""Wakeups: lets the long polls of joined agents look at the store again."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -1,4 +1,4 @@
-"""What the agent and the program send each other, as JSON files. Internal."""
+"""What the agent and the program send each other, as JSON files."""
 
 from dataclasses import dataclass, field
 from typing import Any

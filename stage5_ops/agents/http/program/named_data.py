@@ -1,4 +1,4 @@
-"""Decides whether words that are only a name in JSON or XML stand for a good answer. Internal.
+"""Decides whether words that are only a name in JSON or XML stand for a good answer.
 
 If any place with that name is doubtful, they don't.
 """

@@ -1,4 +1,4 @@
-"""Builds the request of a call. Internal."""
+"""Builds the request of a call."""
 
 import json
 import re

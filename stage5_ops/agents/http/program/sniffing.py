@@ -1,4 +1,4 @@
-"""Tells a text from a file by the first bytes of an answer. Internal."""
+"""Tells a text from a file by the first bytes of an answer."""
 
 import codecs
 import re

@@ -1,4 +1,4 @@
-"""Variables: puts a task's variables into the texts of its call. Internal."""
+"""Variables: puts a task's variables into the texts of its call."""
 
 import json
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""Extracts the text that a reader sees in HTML or XML. Internal."""
+"""Extracts the text that a reader sees in HTML or XML."""
 
 import re
 from html.parser import HTMLParser

@@ -1,4 +1,4 @@
-"""Searches an answer for the words of `expect.text`. Internal.
+"""Searches an answer for the words of `expect.text`.
 
 The content decides whether an answer is JSON or markup, because applications often send a wrong Content-Type.
 """

@@ -1,1 +1,1 @@
-"""`onAgentLost: wait` inside an agent, direct or joined. `wiring.py` adds it to a boot. Internal."""
+"""`onAgentLost: wait` inside an agent, direct or joined. `wiring.py` adds it to a boot."""

@@ -1,4 +1,4 @@
-"""BootRecords: a file for each boot, from which later boots prove that none of its processes is left. Internal.
+"""BootRecords: a file for each boot, from which later boots prove that none of its processes is left.
 
 The store releases the `wait` attempts of a boot only on such a proof, so only what is certain counts:
 

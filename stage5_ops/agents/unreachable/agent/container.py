@@ -1,4 +1,4 @@
-"""A lock that is held for as long as this container runs, so that a later container can prove its end. Internal.
+"""A lock that is held for as long as this container runs, so that a later container can prove its end.
 
 When process 1 of a PID namespace ends, the kernel kills all other processes in it. So only a process whose end also
 ends process 1 takes the lock. Its forks, like the fence and the agent, inherit it.

@@ -1,4 +1,4 @@
-"""What the kernel says about this machine: which one it is, when it was started, and how long it slept. Internal."""
+"""What the kernel says about this machine: which one it is, when it was started, and how long it slept."""
 
 import contextlib
 import hashlib

@@ -1,4 +1,4 @@
-"""OutageGuard: lets tasks with `onAgentLost: wait` go on while their boot has no lease. Internal.
+"""OutageGuard: lets tasks with `onAgentLost: wait` go on while their boot has no lease.
 
     connected ── the lease is over, and the boot has `wait` attempts ──► outage: other attempts are killed, none starts
     outage ── the lease is acquired again, and the store has reported which attempts still count ──► connected

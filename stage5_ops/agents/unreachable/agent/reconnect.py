@@ -1,4 +1,4 @@
-"""Reconnection: after an outage, asks the store which `wait` attempts still count. Internal."""
+"""Reconnection: after an outage, asks the store which `wait` attempts still count."""
 
 import logging
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""UnusedGrants: gives back attempts that the store may count as RUNNING, although they never started here. Internal.
+"""UnusedGrants: gives back attempts that the store may count as RUNNING, although they never started here.
 
 The answer to a grant can be lost, and the attempt then be cancelled, drained or refused. A refusal can also overtake an
 earlier request, which is granted after it. The leader takes other such attempts back, but not those with

@@ -1,4 +1,4 @@
-"""Adds `onAgentLost: wait` to a boot of an agent. Internal."""
+"""Adds `onAgentLost: wait` to a boot of an agent."""
 
 import json
 import logging

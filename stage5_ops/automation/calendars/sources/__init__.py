@@ -1,1 +1,1 @@
-"""The sources of `dts calendar import`: countries, exchanges and iCalendar files. Internal."""
+"""The sources of `dts calendar import`: countries, exchanges and iCalendar files."""

@@ -1,4 +1,4 @@
-"""Builds the calendar of a country or an exchange from the package `holidays`, which is an extra. Internal."""
+"""Builds the calendar of a country or an exchange from the package `holidays`, which is an extra."""
 
 from collections import Counter
 from collections.abc import Iterator

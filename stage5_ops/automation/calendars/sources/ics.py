@@ -1,4 +1,4 @@
-"""Builds a calendar from an iCalendar file. The format doesn't say which events are days off. Internal."""
+"""Builds a calendar from an iCalendar file. The format doesn't say which events are days off."""
 
 import re
 from collections.abc import Iterator, Sequence

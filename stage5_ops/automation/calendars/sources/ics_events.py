@@ -1,4 +1,4 @@
-"""Reads the events of an iCalendar file as days, with the package `icalendar`, which is an extra. Internal."""
+"""Reads the events of an iCalendar file as days, with the package `icalendar`, which is an extra."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The result of an import, and how it renews an existing calendar. Internal."""
+"""The result of an import, and how it renews an existing calendar."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""`dts job close`. Internal."""
+"""`dts job close`."""
 
 import sys
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Completes the ids of jobs, and the names and values of their parameters, in the shell. Internal."""
+"""Completes the ids of jobs, and the names and values of their parameters, in the shell."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any

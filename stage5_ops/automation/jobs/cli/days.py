@@ -1,4 +1,4 @@
-"""`dts job days`. Internal."""
+"""`dts job days`."""
 
 from datetime import datetime
 

@@ -1,4 +1,4 @@
-"""`dts job list`, `get`, `files`, `history`, `remove`. Internal."""
+"""`dts job list`, `get`, `files`, `history`, `remove`."""
 
 import json
 from collections.abc import Mapping

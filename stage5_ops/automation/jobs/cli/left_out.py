@@ -1,4 +1,4 @@
-"""Offers the open work of jobs after `dts job resume`. Internal."""
+"""Offers the open work of jobs after `dts job resume`."""
 
 import sys
 from collections.abc import Sequence

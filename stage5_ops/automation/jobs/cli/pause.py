@@ -1,4 +1,4 @@
-"""`dts job pause` and `dts job resume`. Internal."""
+"""`dts job pause` and `dts job resume`."""
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast

@@ -1,4 +1,4 @@
-"""Gets the values for a run: from the command line and, on a terminal, by asking for the missing ones. Internal."""
+"""Gets the values for a run: from the command line and, on a terminal, by asking for the missing ones."""
 
 import shlex
 import sys

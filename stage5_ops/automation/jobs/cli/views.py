@@ -1,4 +1,4 @@
-"""Formats jobs, their parameters and their runs for the terminal and for pipes. Internal."""
+"""Formats jobs, their parameters and their runs for the terminal and for pipes."""
 
 import json
 import shlex

@@ -1,4 +1,4 @@
-"""Shows calls of URLs on pages, and offers `http` to a job that has a generated script instead. Internal."""
+"""Shows calls of URLs on pages, and offers `http` to a job that has a generated script instead."""
 
 import json
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Copies a job, or a schedule without a job, into the definition of a new job. Internal."""
+"""Copies a job, or a schedule without a job, into the definition of a new job."""
 
 import re
 from collections.abc import Mapping

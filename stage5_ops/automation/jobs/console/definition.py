@@ -1,4 +1,4 @@
-"""The definition of a job as YAML, its revisions, and what each one changed. Internal."""
+"""The definition of a job as YAML, its revisions, and what each one changed."""
 
 from collections.abc import Mapping
 from copy import deepcopy

@@ -1,4 +1,4 @@
-"""How to fix a job whose run has failed because of its working directory. Internal."""
+"""How to fix a job whose run has failed because of its working directory."""
 
 from contextlib import suppress
 from dataclasses import dataclass

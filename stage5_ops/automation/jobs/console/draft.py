@@ -1,4 +1,4 @@
-"""Reads the text of a job that somebody is writing, and finds the lines of its errors and warnings. Internal."""
+"""Reads the text of a job that somebody is writing, and finds the lines of its errors and warnings."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Fills the form for a job from a stored job, and finds the fields that the form would lose. Internal."""
+"""Fills the form for a job from a stored job, and finds the fields that the form would lose."""
 
 import re
 from collections.abc import Iterator, Mapping

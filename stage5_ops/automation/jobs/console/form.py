@@ -1,4 +1,4 @@
-"""The form that runs a job: one field for each parameter, and the values that a browser sends for them. Internal."""
+"""The form that runs a job: one field for each parameter, and the values that a browser sends for them."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Internal. Compares a run of a job with the last successful run before it."""
+"""Compares a run of a job with the last successful run before it."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The order of the list of jobs. Internal."""
+"""The order of the list of jobs."""
 
 import re
 from dataclasses import dataclass

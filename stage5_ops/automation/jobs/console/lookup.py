@@ -1,4 +1,4 @@
-"""Finds the job that a page is about, and says who may edit it. Internal."""
+"""Finds the job that a page is about, and says who may edit it."""
 
 import re
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The form for a job. It only writes YAML, which is then checked and saved like that of the editor. Internal."""
+"""The form for a job. It only writes YAML, which is then checked and saved like that of the editor."""
 
 import re
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,4 @@
-"""The addresses of the pages of jobs. Internal."""
+"""The addresses of the pages of jobs."""
 
 from common.features.operations.declarations import role_of
 from common.features.schedules.summary import steps_by_timeout, timeouts_of

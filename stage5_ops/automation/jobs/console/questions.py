@@ -1,4 +1,4 @@
-"""Asks before a click repeats work (jobs/repeats.py). Internal.
+"""Asks before a click repeats work (jobs/repeats.py).
 
 Each `ask_` function returns the page with the question, or None if the click may go ahead. If the state of the work
 can't be read, it raises Unavailable, so that nothing starts.

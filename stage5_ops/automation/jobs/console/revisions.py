@@ -1,4 +1,4 @@
-"""What templates look up about the revisions of jobs. Internal."""
+"""What templates look up about the revisions of jobs."""
 
 from contextlib import suppress
 from itertools import takewhile

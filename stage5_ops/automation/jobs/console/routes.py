@@ -1,4 +1,4 @@
-"""Internal. A job's year in the REST API."""
+"""A job's year in the REST API."""
 
 from stage4_api.api.operation_routes import plain_route
 from stage4_api.api.problems import NOT_FOUND

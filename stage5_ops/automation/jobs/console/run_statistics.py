@@ -1,4 +1,4 @@
-"""How often runs succeed, and how long they take. Internal."""
+"""How often runs succeed, and how long they take."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The schedules on the page of their job. Internal."""
+"""The schedules on the page of their job."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""Reads the last runs of a schedule without a job, which has no index of runs. Internal."""
+"""Reads the last runs of a schedule without a job, which has no index of runs."""
 
 from common.domain.task import Task
 from common.features.queries.documents import task_document

@@ -1,4 +1,4 @@
-"""Internal. Lays out the steps of a job across its last runs: a row for each step, and a column for each run."""
+"""Lays out the steps of a job across its last runs: a row for each step, and a column for each run."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Internal. How long the runs of a job usually take, and whether one took much longer."""
+"""How long the runs of a job usually take, and whether one took much longer."""
 
 from collections.abc import Sequence
 from statistics import median

@@ -1,4 +1,4 @@
-"""Internal. Lays out a job's year for its page: a calendar, and the note on a slow run."""
+"""Lays out a job's year for its page: a calendar, and the note on a slow run."""
 
 from calendar import monthrange
 from collections.abc import Mapping

@@ -1,1 +1,1 @@
-"""Values between the steps of a workflow, and the steps that the server runs itself. Internal."""
+"""Values between the steps of a workflow, and the steps that the server runs itself."""

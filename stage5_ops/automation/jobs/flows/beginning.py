@@ -1,4 +1,4 @@
-"""A run that has waited for its turn (`oneAtATime`) takes its machines and revisions when it begins. Internal."""
+"""A run that has waited for its turn (`oneAtATime`) takes its machines and revisions when it begins."""
 
 import logging
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Fits the tasks of a run that has waited in line to the machines and revisions of its turn. Internal."""
+"""Fits the tasks of a run that has waited in line to the machines and revisions of its turn."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Puts values into the task of a step: into its environment and keyword arguments, never into a script. Internal."""
+"""Puts values into the task of a step: into its environment and keyword arguments, never into a script."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Internal. Reads the values that tasks have returned, and passes values to a task as its parameters."""
+"""Reads the values that tasks have returned, and passes values to a task as its parameters."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""For `dts doctor`: the references that are treated differently since 0.10.0. Internal."""
+"""For `dts doctor`: the references that are treated differently since 0.10.0."""
 
 from collections.abc import Iterator
 

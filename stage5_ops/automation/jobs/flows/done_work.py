@@ -1,4 +1,4 @@
-"""Steps that run a job with `once`, and meet work that they must not do. Internal.
+"""Steps that run a job with `once`, and meet work that they must not do.
 
 The script that would let such a step start refuses it. A step that counts as done keeps that answer in `doneBy`, and
 opens like a server step. So it still asks for its approval, which also guards the steps after it.

@@ -1,4 +1,4 @@
-"""FollowerStore: the starts of jobs with `after` that are due. Internal."""
+"""FollowerStore: the starts of jobs with `after` that are due."""
 
 import json
 from collections.abc import Mapping, Sequence

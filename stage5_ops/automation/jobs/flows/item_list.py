@@ -1,4 +1,4 @@
-"""The list of a step with `forEach`, and the task for each of its items. Internal."""
+"""The list of a step with `forEach`, and the task for each of its items."""
 
 import hashlib
 import json

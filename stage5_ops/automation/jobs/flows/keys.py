@@ -1,4 +1,4 @@
-"""The Redis keys of steps. Internal."""
+"""The Redis keys of steps."""
 
 DUE, TAKEN, WAKEUP = "steps:due", "steps:taken", "bell:steps"
 KEYS = {

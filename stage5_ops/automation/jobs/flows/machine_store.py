@@ -1,4 +1,4 @@
-"""Stores the tasks for a machine that a run has left out. Each is a copy of the first task of its step. Internal."""
+"""Stores the tasks for a machine that a run has left out. Each is a copy of the first task of its step."""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Builds a waiting run again, with the newest revisions of the jobs that its steps name. Internal."""
+"""Builds a waiting run again, with the newest revisions of the jobs that its steps name."""
 
 import logging
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""StepResolver: the service of every task-manager that decides on steps whose needs have ended. Internal."""
+"""StepResolver: the service of every task-manager that decides on steps whose needs have ended."""
 
 import logging
 from collections.abc import Mapping

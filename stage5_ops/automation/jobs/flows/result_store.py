@@ -1,4 +1,4 @@
-"""Reads the results of an ended run for their reuse, from Redis or the archive. Internal."""
+"""Reads the results of an ended run for their reuse, from Redis or the archive."""
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import task_id_of

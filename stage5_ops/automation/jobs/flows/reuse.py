@@ -1,4 +1,4 @@
-"""Reuse: the kind of step that takes its result from an earlier run (stage5_ops/automation/reruns). Internal.
+"""Reuse: the kind of step that takes its result from an earlier run (stage5_ops/automation/reruns).
 
 It copies the value, output and artifacts. So agents read them like any others, and the earlier run may be deleted.
 """

@@ -1,4 +1,4 @@
-"""What an approver sees of a step beside its command: its values, its condition and its items. Internal."""
+"""What an approver sees of a step beside its command: its values, its condition and its items."""
 
 from contextlib import suppress
 from itertools import accumulate

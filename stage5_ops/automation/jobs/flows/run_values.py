@@ -1,4 +1,4 @@
-"""Reads what the steps of an ended run have returned, also from the archive. Internal."""
+"""Reads what the steps of an ended run have returned, also from the archive."""
 
 import json
 from collections.abc import Sequence

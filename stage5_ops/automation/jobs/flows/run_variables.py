@@ -1,4 +1,4 @@
-"""The part of the start gate that gives a task the variables about its run, like name and link. Internal.
+"""The part of the start gate that gives a task the variables about its run, like name and link.
 
 They are not stored in `env`, so a copy of the task does not inherit them, and runs still share the workers of `reuse`.
 """

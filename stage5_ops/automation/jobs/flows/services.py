@@ -1,4 +1,4 @@
-"""The background services of this plug-in, which every task-manager runs. Internal."""
+"""The background services of this plug-in, which every task-manager runs."""
 
 from collections.abc import Callable, Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""Stores a large value once for all steps, shards, machines or items that get it. Internal.
+"""Stores a large value once for all steps, shards, machines or items that get it.
 
 The values leave Redis with their workflow, and are not archived: a retry resolves the step, which stores them again.
 Steps that name a job share nothing, because the parameters of a job are small.

@@ -1,4 +1,4 @@
-"""Writes the values that common/features/stage5/flows/shared_values.py reads. Internal."""
+"""Writes the values that common/features/stage5/flows/shared_values.py reads."""
 
 from collections.abc import Sequence
 

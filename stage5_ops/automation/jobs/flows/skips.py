@@ -1,4 +1,4 @@
-"""Decides whether a step is skipped, and says why. Internal."""
+"""Decides whether a step is skipped, and says why."""
 
 import json
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Decides what a reference gets from a value that may have gaps. Steps, items and followers all ask here. Internal."""
+"""Decides what a reference gets from a value that may have gaps. Steps, items and followers all ask here."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""A step as the resolver has read it, and what can be decided about it. Internal."""
+"""A step as the resolver has read it, and what can be decided about it."""
 
 import json
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Takes steps from the store, and stores what was decided about them. Internal."""
+"""Takes steps from the store, and stores what was decided about them."""
 
 from collections.abc import Sequence
 from itertools import chain

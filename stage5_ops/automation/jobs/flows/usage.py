@@ -1,4 +1,4 @@
-"""Finds out which steps of a run use a value. Internal."""
+"""Finds out which steps of a run use a value."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Reads the values that a step refers to, under the rule for trusted tasks. Internal."""
+"""Reads the values that a step refers to, under the rule for trusted tasks."""
 
 from collections.abc import Hashable, Iterable, Sequence
 from functools import cache, partial

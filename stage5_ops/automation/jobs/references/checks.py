@@ -1,4 +1,4 @@
-"""Checks that jobs, and the schedules and workflow jobs that name them, fit each other. Internal.
+"""Checks that jobs, and the schedules and workflow jobs that name them, fit each other.
 
 The checks run before a change, not in its script. If two changes race, the schedule shows trouble and its times wait.
 """

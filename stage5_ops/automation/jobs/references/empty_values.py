@@ -1,4 +1,4 @@
-"""Finds the schedules and steps that give an empty text to a parameter that refuses it. Internal.
+"""Finds the schedules and steps that give an empty text to a parameter that refuses it.
 
 Version 0.5.0 accepted them. Those that are stored keep running and can be edited, but no new one is accepted.
 """

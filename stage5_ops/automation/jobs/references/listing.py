@@ -1,4 +1,4 @@
-"""Lists what work refers to by name. All of that must stay within its project. Internal."""
+"""Lists what work refers to by name. All of that must stay within its project."""
 
 from collections.abc import Iterable, Iterator
 from typing import Literal, NamedTuple

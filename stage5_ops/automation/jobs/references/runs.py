@@ -1,4 +1,4 @@
-"""Turns the name of a job into a run, for schedules and for tasks of workflows. It reads no store. Internal."""
+"""Turns the name of a job into a run, for schedules and for tasks of workflows. It reads no store."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace

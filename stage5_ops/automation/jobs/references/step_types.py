@@ -1,4 +1,4 @@
-"""Checks the values and items that steps pass to named jobs, and take from them, before a run. Internal."""
+"""Checks the values and items that steps pass to named jobs, and take from them, before a run."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 

@@ -1,4 +1,4 @@
-"""Decides by the codes in a refusal whether the receiver or the message is at fault. Internal."""
+"""Decides by the codes in a refusal whether the receiver or the message is at fault."""
 
 from stage5_ops.automation.notifications.delivery.responses import is_blocked, response_error, response_fields
 from stage5_ops.automation.notifications.delivery.webhooks import ChatBusy, InvalidMessage, NotSent, Reply

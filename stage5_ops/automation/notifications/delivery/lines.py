@@ -1,4 +1,4 @@
-"""What a notification says to people: lines of plain text, in one of the languages in words/. Internal."""
+"""What a notification says to people: lines of plain text, in one of the languages in words/."""
 
 import re
 import shlex

@@ -1,4 +1,4 @@
-"""Receivers that are kept in a secret. Internal.
+"""Receivers that are kept in a secret.
 
 The secret has the URL together with its headers and signing keys. So only admins decide which host gets those.
 """

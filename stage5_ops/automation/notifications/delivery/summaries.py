@@ -1,4 +1,4 @@
-"""Chooses the messages that a summary reports, and those that it names. Internal."""
+"""Chooses the messages that a summary reports, and those that it names."""
 
 import re
 from bisect import bisect_right

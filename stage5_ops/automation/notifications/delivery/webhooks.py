@@ -36,11 +36,11 @@ class NotSent(Exception):
 
 
 class InvalidMessage(NotSent):
-    """The receiver has refused this message, and may accept others. Internal."""
+    """The receiver has refused this message, and may accept others."""
 
 
 class ChatBusy(NotSent):
-    """The chat refuses all messages for some minutes. Internal."""
+    """The chat refuses all messages for some minutes."""
 
 
 class Reply(NamedTuple):
@@ -71,7 +71,7 @@ class WebhookClient:
         return self._exchange(url, None, headers, time())
 
     def check(self, url: str, *, look_up: bool) -> None:
-        """Raise NotSent if no request to this URL would be made. Without `look_up`, host names pass. Internal."""
+        """Raise NotSent if no request to this URL would be made. Without `look_up`, host names pass."""
         parts = urlsplit(url)
         try:
             host = ascii_host(parts.hostname or "")
@@ -81,7 +81,7 @@ class WebhookClient:
             raise NotSent(_reason(error)) from error
 
     def reach(self, url: str) -> None:
-        """Connect to the URL's host or its proxy, and send nothing. Raises NotSent, OSError or ValueError. Internal."""
+        """Connect to the URL's host or its proxy, and send nothing. Raises NotSent, OSError or ValueError."""
         parts, end = urlsplit(url), monotonic() + self._within
         port = parts.port or (443 if parts.scheme == "https" else 80)
         proxy, addresses = self._route(parts.scheme, ascii_host(parts.hostname or ""), port)

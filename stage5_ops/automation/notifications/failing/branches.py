@@ -1,4 +1,4 @@
-"""Branch: runs of a job that have their own record, so that the successes of other branches cause no flood. Internal.
+"""Branch: runs of a job that have their own record, so that the successes of other branches cause no flood.
 
 Each schedule has one for its runs, one for each follower, and one for the child runs of each step. So their number does
 not depend on the values of parameters.

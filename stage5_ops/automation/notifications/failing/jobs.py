@@ -1,4 +1,4 @@
-"""Finds the jobs and schedules whose newest result is a failure. Internal.
+"""Finds the jobs and schedules whose newest result is a failure.
 
 It reads their runs, because only those that have a receiver have a record. The record adds what a retry has undone.
 """

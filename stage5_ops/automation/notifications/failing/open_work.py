@@ -1,4 +1,4 @@
-"""What reminders and `recovered` say about open work, and whose receivers are reminded of it. Internal."""
+"""What reminders and `recovered` say about open work, and whose receivers are reminded of it."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Finds the pauses that somebody may have forgotten, for the daily reminder. Internal."""
+"""Finds the pauses that somebody may have forgotten, for the daily reminder."""
 
 from collections.abc import Iterator
 

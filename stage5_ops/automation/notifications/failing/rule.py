@@ -1,4 +1,4 @@
-"""The rule: a receiver gets a message when its last one about a job is no longer true. Internal.
+"""The rule: a receiver gets a message when its last one about a job is no longer true.
 
 Each function changes the records of a run and of its job, and returns the event for each receiver, or ''. A run that
 counts for no job is given an empty record in that place. docs/notifications.md describes the rule.

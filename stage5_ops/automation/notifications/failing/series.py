@@ -1,4 +1,4 @@
-"""Series: the runs that count together, which are those of a job, or of a schedule that is no part of one. Internal."""
+"""Series: the runs that count together, which are those of a job, or of a schedule that is no part of one."""
 
 from collections.abc import Callable
 from contextlib import suppress

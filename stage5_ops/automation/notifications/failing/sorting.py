@@ -1,4 +1,4 @@
-"""RunSorter: finds the branch of a run, and the other branches that its success ends. Internal.
+"""RunSorter: finds the branch of a run, and the other branches that its success ends.
 
 Messages, reminders and `dts status` all use it, so that they agree.
 """

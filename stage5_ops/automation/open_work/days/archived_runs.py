@@ -1,4 +1,4 @@
-"""Finds the runs of some work that have left Redis. Internal."""
+"""Finds the runs of some work that have left Redis."""
 
 from collections.abc import Collection
 from contextlib import suppress

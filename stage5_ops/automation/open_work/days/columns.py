@@ -1,4 +1,4 @@
-"""Decides in which column of the table some work is. Internal.
+"""Decides in which column of the table some work is.
 
 Work with a date is under that date, and under the earliest if it has several. Other work is under the day of its
 planned time, in the time zone of its schedule. A follower is under the day of the run that it follows.

@@ -1,4 +1,4 @@
-"""The table of days, as operations and the REST API return it. Internal. It loads neither pydantic nor redis."""
+"""The table of days, as operations and the REST API return it. It loads neither pydantic nor redis."""
 
 from typing import Literal, NotRequired, TypedDict
 

@@ -1,4 +1,4 @@
-"""Chooses the rows of the table of days, and their order. Internal."""
+"""Chooses the rows of the table of days, and their order."""
 
 from collections.abc import Collection, Iterator
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Turns the records of a job into the work of its days. Internal."""
+"""Turns the records of a job into the work of its days."""
 
 import json
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""The table of days in the REST API. Internal."""
+"""The table of days in the REST API."""
 
 from datetime import date
 from typing import Annotated

@@ -1,4 +1,4 @@
-"""Finds all work of one row of the table of days: recorded, left out, or still to come. Internal."""
+"""Finds all work of one row of the table of days: recorded, left out, or still to come."""
 
 import json
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""Divides the work of a job with several schedules into one row for each of them. Internal.
+"""Divides the work of a job with several schedules into one row for each of them.
 
 A follower gets the rows of the job that it follows, as far as the values that it takes from there differ.
 """

@@ -1,4 +1,4 @@
-"""Reads what the table of days is made from. Internal."""
+"""Reads what the table of days is made from."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Reads and prints the table of days for `dts job days`. Internal."""
+"""Reads and prints the table of days for `dts job days`."""
 
 from collections.abc import Iterator
 from itertools import groupby

@@ -1,4 +1,4 @@
-"""What the times of a schedule say about days that have no record. Internal."""
+"""What the times of a schedule say about days that have no record."""
 
 import json
 from bisect import bisect_left, bisect_right

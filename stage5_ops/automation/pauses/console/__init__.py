@@ -1,1 +1,1 @@
-"""Pauses in the console. Internal."""
+"""Pauses in the console."""

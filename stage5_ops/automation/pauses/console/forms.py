@@ -1,4 +1,4 @@
-"""What the forms that pause and resume have in common. Internal."""
+"""What the forms that pause and resume have in common."""
 
 import re
 from collections.abc import Sequence

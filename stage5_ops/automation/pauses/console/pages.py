@@ -1,4 +1,4 @@
-"""The page of a pause, and what other pages show of pauses. Internal."""
+"""The page of a pause, and what other pages show of pauses."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""Pauses jobs: one by its switch or button, or all that are ticked. Internal."""
+"""Pauses jobs: one by its switch or button, or all that are ticked."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

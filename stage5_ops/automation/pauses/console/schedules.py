@@ -1,4 +1,4 @@
-"""Sets and clears the field `paused` of schedules, which is separate from the pauses of jobs. Internal."""
+"""Sets and clears the field `paused` of schedules, which is separate from the pauses of jobs."""
 
 from collections.abc import Sequence
 from typing import Literal

@@ -1,4 +1,4 @@
-"""The ids of reruns: that of the first run with -2, -3 and so on, as for `dts retry --all`. Internal.
+"""The ids of reruns: that of the first run with -2, -3 and so on, as for `dts retry --all`.
 
 So a rerun keeps its scheduled time, and two requests at the same moment choose the same id, which only one can get.
 """

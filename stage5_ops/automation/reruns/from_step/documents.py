@@ -1,4 +1,4 @@
-"""The JSON of the operations on reruns. Internal."""
+"""The JSON of the operations on reruns."""
 
 from typing import TypedDict
 

@@ -1,4 +1,4 @@
-"""OldRun: the ended run whose results a rerun takes. Internal."""
+"""OldRun: the ended run whose results a rerun takes."""
 
 from dataclasses import dataclass
 from functools import cached_property

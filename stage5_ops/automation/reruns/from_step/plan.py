@@ -1,4 +1,4 @@
-"""Rerun: decides which steps run again and which are reused or waived, or refuses. It writes nothing. Internal."""
+"""Rerun: decides which steps run again and which are reused or waived, or refuses. It writes nothing."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace

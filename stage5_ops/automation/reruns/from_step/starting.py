@@ -1,4 +1,4 @@
-"""Creates the new run of a rerun, through the ordinary start of a job. Internal."""
+"""Creates the new run of a rerun, through the ordinary start of a job."""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,4 @@
-"""Describes a rerun before it starts, with what a person may not expect. Internal."""
+"""Describes a rerun before it starts, with what a person may not expect."""
 
 from collections.abc import Iterator
 

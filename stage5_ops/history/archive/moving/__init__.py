@@ -1,1 +1,1 @@
-"""Internal. Moves ended tasks from Redis to the archive, and back for a retry. `archiver.Archiver` is the service."""
+"""Moves ended tasks from Redis to the archive, and back for a retry. `archiver.Archiver` is the service."""

@@ -1,4 +1,4 @@
-"""Internal. Archiver: the service that runs the steps of a Mover, in one task-manager at a time."""
+"""Archiver: the service that runs the steps of a Mover, in one task-manager at a time."""
 
 import logging
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Internal. Counts the tasks that only the archive has: after it is switched on, a restore, or an interrupted deletion.
+"""Counts the tasks that only the archive has: after it is switched on, a restore, or an interrupted deletion.
 
 At all other times, the scripts that move a task keep these counts.
 """

@@ -1,4 +1,4 @@
-"""Internal. Finds the tasks that a retry looks at, in Redis and in the archive. It follows retry.lua."""
+"""Finds the tasks that a retry looks at, in Redis and in the archive. It follows retry.lua."""
 
 import json
 from collections.abc import Iterable, Sequence

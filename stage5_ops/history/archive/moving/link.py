@@ -1,4 +1,4 @@
-"""Internal. Link: the store and its archive, as the steps of archiving use them."""
+"""Link: the store and its archive, as the steps of archiving use them."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

@@ -1,4 +1,4 @@
-"""Internal. Brings archived tasks back into Redis."""
+"""Brings archived tasks back into Redis."""
 
 from collections.abc import Iterable, Mapping, Sequence
 

@@ -1,4 +1,4 @@
-"""Internal. Turns a task, as the script `read_queue` returns it, into its row and its objects."""
+"""Turns a task, as the script `read_queue` returns it, into its row and its objects."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

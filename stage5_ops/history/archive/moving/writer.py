@@ -1,4 +1,4 @@
-"""Internal. Writes queued tasks to the archive: the output, then the rows, then a mark in Redis."""
+"""Writes queued tasks to the archive: the output, then the rows, then a mark in Redis."""
 
 import logging
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Internal. The archive's object store, a folder or S3, and the format of archived output."""
+"""The archive's object store, a folder or S3, and the format of archived output."""
 
 from stage5_ops.history.archive.objects.errors import DamagedObject, MissingObject
 from stage5_ops.history.archive.objects.factory import open_objects

@@ -1,4 +1,4 @@
-"""Internal. Compresses bytes in blocks, so that any range can be read without the rest.
+"""Compresses bytes in blocks, so that any range can be read without the rest.
 
     magic (4 bytes) | for each block: its end (8), its CRC-32 (4) | CRC-32 of the size and all that (4) | blocks
 

@@ -1,4 +1,4 @@
-"""Internal. Errors about one object. They are `Unavailable`, so that no reader takes them for "no such task"."""
+"""Errors about one object. They are `Unavailable`, so that no reader takes them for "no such task"."""
 
 from common.domain.errors import Unready
 

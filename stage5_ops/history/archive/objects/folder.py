@@ -1,4 +1,4 @@
-"""Internal. An object store in a folder: each object is a file that only its owner can read."""
+"""An object store in a folder: each object is a file that only its owner can read."""
 
 import errno
 import os

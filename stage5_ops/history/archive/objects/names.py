@@ -1,4 +1,4 @@
-"""Internal. Names of objects. dts makes all of them; none contains a user's text."""
+"""Names of objects. dts makes all of them; none contains a user's text."""
 
 import hashlib
 import re

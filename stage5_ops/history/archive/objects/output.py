@@ -1,4 +1,4 @@
-"""Internal. Stores and reads the output of an attempt: in the database if it is small, otherwise as an object."""
+"""Stores and reads the output of an attempt: in the database if it is small, otherwise as an object."""
 
 import hashlib
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Internal. Checks that an object store can be written, read, listed and cleaned."""
+"""Checks that an object store can be written, read, listed and cleaned."""
 
 import secrets
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Internal. An object store in an S3 bucket, through obstore. Only this module needs the extra `s3`."""
+"""An object store in an S3 bucket, through obstore. Only this module needs the extra `s3`."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""Internal. Translates the errors of obstore.
+"""Translates the errors of obstore.
 
 Their texts quote the server's answer, which can repeat the request's headers. So only its status and code are kept.
 """

@@ -1,4 +1,4 @@
-"""Internal. The interface of an object store."""
+"""The interface of an object store."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

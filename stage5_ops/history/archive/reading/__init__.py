@@ -1,1 +1,1 @@
-"""Internal. Reads that give the same answer from Redis and from the archive."""
+"""Reads that give the same answer from Redis and from the archive."""

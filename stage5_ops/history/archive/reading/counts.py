@@ -1,4 +1,4 @@
-"""Internal. Counts tasks and recent failures across Redis and the archive."""
+"""Counts tasks and recent failures across Redis and the archive."""
 
 from contextlib import suppress
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Internal. Guard: keeps a slow server from holding up the threads that call it."""
+"""Guard: keeps a slow server from holding up the threads that call it."""
 
 import threading
 import time

@@ -1,4 +1,4 @@
-"""Internal. Lists tasks across Redis and the archive. Both sort by the same (time, id), so one cursor serves both."""
+"""Lists tasks across Redis and the archive. Both sort by the same (time, id), so one cursor serves both."""
 
 import math
 from collections.abc import Mapping, Sequence

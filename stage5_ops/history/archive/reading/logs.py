@@ -1,4 +1,4 @@
-"""Internal. Reads the output of attempts from Redis or the archive."""
+"""Reads the output of attempts from Redis or the archive."""
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

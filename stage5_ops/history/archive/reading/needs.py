@@ -1,4 +1,4 @@
-"""Internal. Brings results back into Redis for the tasks that need them.
+"""Brings results back into Redis for the tasks that need them.
 
 A task waits until the status and the value of each needed task are back (stage5/archived.lua). They stay until it has
 ended. So does its log, until the store is crowded for the first time. From then on, a log comes back only for

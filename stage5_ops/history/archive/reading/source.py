@@ -1,4 +1,4 @@
-"""Internal. ArchiveSource: what readers ask the archive, and whether they have to."""
+"""ArchiveSource: what readers ask the archive, and whether they have to."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar

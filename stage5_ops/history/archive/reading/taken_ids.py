@@ -1,4 +1,4 @@
-"""Keeps a project from taking the id of another project's archived run, which would hide that run. Internal."""
+"""Keeps a project from taking the id of another project's archived run, which would hide that run."""
 
 import time
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Internal. Reads tasks and their histories by id, from Redis or the archive."""
+"""Reads tasks and their histories by id, from Redis or the archive."""
 
 import json
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Internal. Reads workflows, and the states of schedules' runs, from Redis or the archive."""
+"""Reads workflows, and the states of schedules' runs, from Redis or the archive."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress

@@ -1,1 +1,1 @@
-"""Internal. The archive's rows, in SQLite or PostgreSQL. `database.ArchiveDatabase` is the entry point."""
+"""The archive's rows, in SQLite or PostgreSQL. `database.ArchiveDatabase` is the entry point."""

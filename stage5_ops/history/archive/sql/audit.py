@@ -1,4 +1,4 @@
-"""Internal. Stores and reads entries of the audit log, with the rules of common/features/audit/store.py."""
+"""Stores and reads entries of the audit log, with the rules of common/features/audit/store.py."""
 
 from collections.abc import Sequence
 from dataclasses import replace

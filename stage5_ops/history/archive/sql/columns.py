@@ -1,4 +1,4 @@
-"""Internal. Column types and functions that behave the same in SQLite and PostgreSQL."""
+"""Column types and functions that behave the same in SQLite and PostgreSQL."""
 
 import re
 from typing import Any

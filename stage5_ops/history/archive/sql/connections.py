@@ -1,4 +1,4 @@
-"""Internal. Transactions with a time limit, in SQLite or PostgreSQL. Errors of the database become Unready."""
+"""Transactions with a time limit, in SQLite or PostgreSQL. Errors of the database become Unready."""
 
 import sqlite3
 import threading

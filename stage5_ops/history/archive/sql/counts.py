@@ -1,4 +1,4 @@
-"""Internal. Counts tasks by status and time without reading them: `task_counts` has the sum of each day."""
+"""Counts tasks by status and time without reading them: `task_counts` has the sum of each day."""
 
 from collections import Counter
 from collections.abc import Mapping

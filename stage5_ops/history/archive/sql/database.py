@@ -1,4 +1,4 @@
-"""Internal. The archive's database: ended tasks, workflows and the audit log. It knows nothing of Redis."""
+"""The archive's database: ended tasks, workflows and the audit log. It knows nothing of Redis."""
 
 import time
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Internal. Reads or deletes all records, for backups, and picks some for `dts doctor`."""
+"""Reads or deletes all records, for backups, and picks some for `dts doctor`."""
 
 import random
 from collections.abc import Iterator, Sequence

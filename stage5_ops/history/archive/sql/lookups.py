@@ -1,4 +1,4 @@
-"""Internal. Reads tasks, workflows and runs by their ids, in the caller's transaction."""
+"""Reads tasks, workflows and runs by their ids, in the caller's transaction."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Internal. The mark of a database into which another archive is being moved."""
+"""The mark of a database into which another archive is being moved."""
 
 import json
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Internal. Connections to PostgreSQL that stop waiting at a deadline. Only this module needs psycopg."""
+"""Connections to PostgreSQL that stop waiting at a deadline. Only this module needs psycopg."""
 
 import math
 import time

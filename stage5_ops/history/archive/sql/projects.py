@@ -1,4 +1,4 @@
-"""Internal. Selects the rows of some projects in `tasks`, `workflows` and `runs`."""
+"""Selects the rows of some projects in `tasks`, `workflows` and `runs`."""
 
 import sqlalchemy as sa
 

@@ -1,4 +1,4 @@
-"""Internal. What the archive's database stores and returns. Importing this module does not import SQLAlchemy.
+"""What the archive's database stores and returns. Importing this module does not import SQLAlchemy.
 
 Times are in ms since 1970, like the scores in Redis. Texts are as the Redis client returns them: they may contain NUL,
 and surrogates in place of bytes that are not UTF-8.

@@ -1,4 +1,4 @@
-"""Internal. Deletes what is older than its retention, in small batches. Every step may be interrupted and repeated.
+"""Deletes what is older than its retention, in small batches. Every step may be interrupted and repeated.
 
 Rows go first, and leave a note in `deleted_tasks`; then the objects go, then the note. So no row names a deleted
 object, and no object is forgotten.

@@ -1,4 +1,4 @@
-"""Internal. Converts records to the values of columns, and back."""
+"""Converts records to the values of columns, and back."""
 
 import hashlib
 import json

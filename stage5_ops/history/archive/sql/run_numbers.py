@@ -1,4 +1,4 @@
-"""Internal. Finds archived runs by their numbers.
+"""Finds archived runs by their numbers.
 
 At least one task of each run has a row like `#release#000000000000042#workflow` in `task_tags`. A column of `runs`
 would need a new schema, which the task-managers of 0.6.0 refuse during an upgrade and after going back.

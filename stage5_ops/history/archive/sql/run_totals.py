@@ -1,4 +1,4 @@
-"""Internal. Counts a job's runs by day without reading them: a job that runs every minute has half a million a year.
+"""Counts a job's runs by day without reading them: a job that runs every minute has half a million a year.
 
 Triggers on `runs` keep the sums of each quarter of an hour, at which the days of all time zones begin. The table is
 derived, so it is not in schema.metadata: a copy of `runs` fills it again. The few runs that have waited for

@@ -1,4 +1,4 @@
-"""Internal. The tables of the archive. A change needs a migration; a test compares the two.
+"""The tables of the archive. A change needs a migration; a test compares the two.
 
 `task_bodies` has each task as Redis had it. The other columns are derived from that, for lists and filters. No column
 uses a sequence, so a copy of all rows is a complete copy.

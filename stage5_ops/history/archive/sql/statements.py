@@ -1,4 +1,4 @@
-"""Internal. Statements that write many rows, for both databases."""
+"""Statements that write many rows, for both databases."""
 
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,4 +1,4 @@
-"""Internal. Proposes the archived tasks that may have a text in their output, in the order of a list.
+"""Proposes the archived tasks that may have a text in their output, in the order of a list.
 
 These are the tasks whose excerpts have its words, and all tasks with a log that is longer than its excerpt. A quick
 search leaves out the latter, so it can find a rare text by the index; see finding.py.

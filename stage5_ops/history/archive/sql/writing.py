@@ -1,4 +1,4 @@
-"""Internal. Stores tasks and workflows. The caller's transaction holds the lock of writers."""
+"""Stores tasks and workflows. The caller's transaction holds the lock of writers."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

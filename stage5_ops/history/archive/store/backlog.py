@@ -1,4 +1,4 @@
-"""Reads from Redis how much waits to be archived. Internal; needs neither the database nor its libraries."""
+"""Reads from Redis how much waits to be archived. Needs neither the database nor its libraries."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Ties a store to one archive, keeps other task-managers out, and switches the archive off again. Internal."""
+"""Ties a store to one archive, keeps other task-managers out, and switches the archive off again."""
 
 import json
 from contextlib import suppress

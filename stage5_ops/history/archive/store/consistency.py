@@ -1,4 +1,4 @@
-"""ConsistencyStore: what `dts doctor --history` reads from Redis to compare it with the archive. Internal."""
+"""ConsistencyStore: what `dts doctor --history` reads from Redis to compare it with the archive."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any

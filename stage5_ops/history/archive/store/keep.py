@@ -1,4 +1,4 @@
-"""How long the archive keeps the runs of each job. Internal."""
+"""How long the archive keeps the runs of each job."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""LiveStore: the side of Redis for the readers in archive/reading. Internal."""
+"""LiveStore: the side of Redis for the readers in archive/reading."""
 
 import json
 import math

@@ -1,4 +1,4 @@
-"""Reads the logs of attempts in Redis as bytes. Internal. A log that has left Redis is empty.
+"""Reads the logs of attempts in Redis as bytes. A log that has left Redis is empty.
 
 All functions raise Unavailable.
 """

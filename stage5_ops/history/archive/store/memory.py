@@ -1,4 +1,4 @@
-"""How much memory the store uses, and how much it may use. Internal."""
+"""How much memory the store uses, and how much it may use."""
 
 import shutil
 from contextlib import suppress

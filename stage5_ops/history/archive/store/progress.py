@@ -1,4 +1,4 @@
-"""ProgressStore: how far the archiving of tasks and of the audit log has come. Internal."""
+"""ProgressStore: how far the archiving of tasks and of the audit log has come."""
 
 import math
 from typing import Any

@@ -1,4 +1,4 @@
-"""MarkedTask: a task's hash with the marks that the archive adds to it. Internal. All functions raise Unavailable."""
+"""MarkedTask: a task's hash with the marks that the archive adds to it. All functions raise Unavailable."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""WantedStore: the archived tasks whose results waiting tasks need, and the way back for their logs. Internal."""
+"""WantedStore: the archived tasks whose results waiting tasks need, and the way back for their logs."""
 
 import json
 import logging

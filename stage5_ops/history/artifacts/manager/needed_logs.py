@@ -1,4 +1,4 @@
-"""NeededLogs: serves the logs of needed tasks to agents, from Redis or the archive. Internal."""
+"""NeededLogs: serves the logs of needed tasks to agents, from Redis or the archive."""
 
 from functools import partial
 

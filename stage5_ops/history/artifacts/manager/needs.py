@@ -1,4 +1,4 @@
-"""Internal. NeededDownloads: `needs/artifacts…`. An agent reads only files that one of its running attempts needs."""
+"""NeededDownloads: `needs/artifacts…`. An agent reads only files that one of its running attempts needs."""
 
 from base64 import b64encode
 

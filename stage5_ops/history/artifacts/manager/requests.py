@@ -1,4 +1,4 @@
-"""Internal. Which method answers each request of an agent about artifacts, needed logs, bundles and values."""
+"""Which method answers each request of an agent about artifacts, needed logs, bundles and values."""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,4 @@
-"""UploadStore: the uploads that are under way in Redis, of files and of returned values. Internal."""
+"""UploadStore: the uploads that are under way in Redis, of files and of returned values."""
 
 from common.domain.output import as_bytes
 from common.features.stage5.run_warnings import upload_lost

@@ -1,4 +1,4 @@
-"""Internal. Uploads: `artifacts/list` and `artifacts/piece`. An agent uploads only for attempts that it has started."""
+"""Uploads: `artifacts/list` and `artifacts/piece`. An agent uploads only for attempts that it has started."""
 
 import hashlib
 from base64 import b64decode

@@ -1,4 +1,4 @@
-"""Internal. ValueUploads: receives returned values that are too large for one report. It needs no archive."""
+"""ValueUploads: receives returned values that are too large for one report. It needs no archive."""
 
 from base64 import b64decode
 from hashlib import sha256

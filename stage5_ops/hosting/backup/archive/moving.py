@@ -1,4 +1,4 @@
-"""Copies an archive directly into an empty one, and binds the store to the copy. Internal.
+"""Copies an archive directly into an empty one, and binds the store to the copy.
 
 The copy has its own id, so the move takes effect with one write to the store. Until then the original is in use, and
 a mark in the new database keeps everybody else from using the copy.

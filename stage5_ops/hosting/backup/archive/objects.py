@@ -1,4 +1,4 @@
-"""The archive's objects as one tar stream. A member of the ZIP file for each would need memory for each. Internal."""
+"""The archive's objects as one tar stream. A member of the ZIP file for each would need memory for each."""
 
 import tarfile
 import tempfile

@@ -1,4 +1,4 @@
-"""Restores a backup's archive into an empty database and object store. Internal.
+"""Restores a backup's archive into an empty database and object store.
 
 The restored archive has the id of its new database. So neither the old nor the new store accepts the other's archive.
 """

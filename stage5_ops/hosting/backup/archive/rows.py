@@ -1,4 +1,4 @@
-"""The archive's records as lines of JSON. Internal.
+"""The archive's records as lines of JSON.
 
 They have what Redis had, and no derived column or index, so later schemas can restore them, too. A line is one of:
 

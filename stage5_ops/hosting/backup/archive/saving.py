@@ -1,4 +1,4 @@
-"""Copies the archive into a backup, as it was at the moment of the store's snapshot. Internal.
+"""Copies the archive into a backup, as it was at the moment of the store's snapshot.
 
 The database takes no write from before Redis makes its snapshot until it has made it. So both show one moment, as after
 a power cut, and the archiving continues from there after a restore. Objects are copied last: each is written before

@@ -1,1 +1,1 @@
-"""Reads and writes all keys of a Redis for backups, whatever kind of record they are. Internal."""
+"""Reads and writes all keys of a Redis for backups, whatever kind of record they are."""

@@ -1,4 +1,4 @@
-"""Reads a Redis that gives no usable snapshot. That is consistent if nothing changes meanwhile. Internal."""
+"""Reads a Redis that gives no usable snapshot. That is consistent if nothing changes meanwhile."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

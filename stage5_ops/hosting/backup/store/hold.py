@@ -1,4 +1,4 @@
-"""Sets and ends the hold of a restored system. common.features.queries.hold reads it. Internal."""
+"""Sets and ends the hold of a restored system. common.features.queries.hold reads it."""
 
 from common.domain.status import Answer
 from common.store.scripts import Scripts

@@ -1,4 +1,4 @@
-"""Makes a snapshot of a Redis that refuses SYNC, or whose own snapshot no server on this machine can read. Internal.
+"""Makes a snapshot of a Redis that refuses SYNC, or whose own snapshot no server on this machine can read.
 
 One script dumps all keys, so they are of one moment. Other clients wait meanwhile, which limits the size.
 A key in a newer format is read with ordinary commands. That works with any version, but takes five times as long.

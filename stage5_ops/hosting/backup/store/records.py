@@ -1,4 +1,4 @@
-"""Redis keys as lines of JSON, which don't depend on the server's own formats. Internal.
+"""Redis keys as lines of JSON, which don't depend on the server's own formats.
 
 A line is `[name, type, expiry, items]`. The name has no namespace; the expiry is in ms since 1970, or -1. A large key
 has several lines in a row. Bytes that are not UTF-8 are written as the surrogates U+DC80 to U+DCFF. The items:

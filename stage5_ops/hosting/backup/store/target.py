@@ -1,4 +1,4 @@
-"""RestoreTarget: the Redis that a restore writes to. Internal."""
+"""RestoreTarget: the Redis that a restore writes to."""
 
 from collections.abc import Iterator, Sequence
 

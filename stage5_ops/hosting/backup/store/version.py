@@ -1,4 +1,4 @@
-"""Asks the store which product it is. Internal."""
+"""Asks the store which product it is."""
 
 from redis import Redis
 from redis.exceptions import ResponseError

@@ -1,1 +1,1 @@
-"""How a further server joins with a token, and gets the keys and the shared settings. Internal."""
+"""How a further server joins with a token, and gets the keys and the shared settings."""

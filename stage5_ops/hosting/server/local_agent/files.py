@@ -1,4 +1,4 @@
-"""What a server and its local agent share: a credential and a socket in the data directory. Internal.
+"""What a server and its local agent share: a credential and a socket in the data directory.
 
 The agent does not use the API's port. So it needs no certificate or proxy, and while the API is away, no other user of
 the machine can take that port and hand out tasks.

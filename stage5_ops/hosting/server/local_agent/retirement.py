@@ -1,4 +1,4 @@
-"""What happens to the local agent and its work when a server starts with --no-agent. Internal."""
+"""What happens to the local agent and its work when a server starts with --no-agent."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,1 +1,1 @@
-"""A server as a member of a cluster: its replicated Valkey, and its Sentinel. Internal."""
+"""A server as a member of a cluster: its replicated Valkey, and its Sentinel."""

@@ -1,4 +1,4 @@
-"""The configuration files of a member's Valkey and Sentinel. They are written again for each start. Internal."""
+"""The configuration files of a member's Valkey and Sentinel. They are written again for each start."""
 
 import hashlib
 import re

@@ -1,4 +1,4 @@
-"""The decisions of a member, as functions that depend only on their arguments and change nothing. Internal.
+"""The decisions of a member, as functions that depend only on their arguments and change nothing.
 
 `own` is the state of the member's Valkey, `view` is that of its Sentinel, and `primary` is the state of the Valkey
 that this view names. docs/adr/0030-servers-replicate-their-own-store.md has the reasons.

@@ -1,4 +1,4 @@
-"""KeyExchange: the members of a cluster fetch the keys of secrets from each other, by RPC with TLS. Internal.
+"""KeyExchange: the members of a cluster fetch the keys of secrets from each other, by RPC with TLS.
 
 A direct agent can have the RPC secret and a certificate, and can register as a task-manager. So requests and answers
 are also encrypted with a key that is derived from the CA's private key, which only servers have.

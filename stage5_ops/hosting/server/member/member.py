@@ -1,4 +1,4 @@
-"""Member: runs a server's Sentinel, and gives its Valkey the right role and settings. Internal.
+"""Member: runs a server's Sentinel, and gives its Valkey the right role and settings.
 
 The Sentinels elect the primary. A member only keeps its own Valkey from being chosen, or from starting as the primary,
 while it may lack a confirmed change, and from copying a primary that may lack one.

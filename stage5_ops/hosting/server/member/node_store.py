@@ -1,4 +1,4 @@
-"""Nodes: requests to the Valkey or the Sentinel of one member, whatever its role is. Internal."""
+"""Nodes: requests to the Valkey or the Sentinel of one member, whatever its role is."""
 
 from collections.abc import Sequence
 from contextlib import suppress

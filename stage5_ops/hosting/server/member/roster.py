@@ -1,4 +1,4 @@
-"""Roster: the members of a cluster with their states, for `dts server list`. Internal.
+"""Roster: the members of a cluster with their states, for `dts server list`.
 
 It asks each member's own Valkey and Sentinel, so it also works while the store has no primary.
 """

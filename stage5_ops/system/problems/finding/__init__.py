@@ -1,1 +1,1 @@
-"""Finds the problems of a system. finder.py runs the checks in the other files. Internal."""
+"""Finds the problems of a system. finder.py runs the checks in the other files."""

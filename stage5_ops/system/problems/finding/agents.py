@@ -1,4 +1,4 @@
-"""AgentCheck: finds lost and unready agents with the runs that they hold up, and runs that fit no agent. Internal."""
+"""AgentCheck: finds lost and unready agents with the runs that they hold up, and runs that fit no agent."""
 
 import shlex
 from collections import defaultdict

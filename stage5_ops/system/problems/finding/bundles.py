@@ -1,4 +1,4 @@
-"""Finds the jobs and schedules whose files the archive has lost. Internal."""
+"""Finds the jobs and schedules whose files the archive has lost."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""A recent jump of the store's clock. Internal."""
+"""A recent jump of the store's clock."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The problems of the whole system: a hold, a server or leader that is missing, and the archive. Internal."""
+"""The problems of the whole system: a hold, a server or leader that is missing, and the archive."""
 
 from collections.abc import Iterator
 

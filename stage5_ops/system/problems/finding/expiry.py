@@ -1,4 +1,4 @@
-"""Certificates, tokens and calendars that are about to expire, or have expired. Internal."""
+"""Certificates, tokens and calendars that are about to expire, or have expired."""
 
 import os
 import shlex

@@ -1,4 +1,4 @@
-"""Fleet: the state of each agent, and which tasks it can run, or could before it went away. Internal."""
+"""Fleet: the state of each agent, and which tasks it can run, or could before it went away."""
 
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Finds the jobs that their `after` can't start. Internal."""
+"""Finds the jobs that their `after` can't start."""
 
 from collections.abc import Iterator
 

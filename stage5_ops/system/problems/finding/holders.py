@@ -1,4 +1,4 @@
-"""What takes up the slots of agents, for problems, `--explain` and the page of a run. Internal."""
+"""What takes up the slots of agents, for problems, `--explain` and the page of a run."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence

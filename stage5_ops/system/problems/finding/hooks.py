@@ -1,4 +1,4 @@
-"""Finds the deliveries that GitLab shows as successful, although they have started nothing. Internal."""
+"""Finds the deliveries that GitLab shows as successful, although they have started nothing."""
 
 from collections.abc import Iterator
 from functools import partial

@@ -1,4 +1,4 @@
-"""The late runs that no other problem explains. Internal."""
+"""The late runs that no other problem explains."""
 
 from collections.abc import Iterator
 

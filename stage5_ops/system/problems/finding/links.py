@@ -1,4 +1,4 @@
-"""The schedulers and task-managers that have lost a server which still answers others. Internal."""
+"""The schedulers and task-managers that have lost a server which still answers others."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

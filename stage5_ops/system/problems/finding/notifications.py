@@ -1,4 +1,4 @@
-"""NotificationCheck: finds the receivers that don't accept their messages. Internal."""
+"""NotificationCheck: finds the receivers that don't accept their messages."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""A server that gets more work than it can do. Internal."""
+"""A server that gets more work than it can do."""
 
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase

@@ -1,4 +1,4 @@
-"""Whose each problem is, and the advice for a project that can't repair it. Internal."""
+"""Whose each problem is, and the advice for a project that can't repair it."""
 
 from dataclasses import replace
 

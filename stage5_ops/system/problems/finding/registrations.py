@@ -1,4 +1,4 @@
-"""RegistrationCheck: finds direct agents that run, but get no tasks because the registry lacks them. Internal."""
+"""RegistrationCheck: finds direct agents that run, but get no tasks because the registry lacks them."""
 
 from contextlib import suppress
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""ScheduleCheck: finds the schedules that can't fire, or that skip their times because of unended runs. Internal."""
+"""ScheduleCheck: finds the schedules that can't fire, or that skip their times because of unended runs."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Asks the Sentinels which of them, and which Redis servers, are away. Internal."""
+"""Asks the Sentinels which of them, and which Redis servers, are away."""
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The processes whose background services keep failing, whatever the cause is. Internal."""
+"""The processes whose background services keep failing, whatever the cause is."""
 
 from collections.abc import Iterator, Mapping, Sequence
 

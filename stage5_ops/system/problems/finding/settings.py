@@ -1,4 +1,4 @@
-"""Settings that differ between servers, or that all of them have lost. No text has the value of a secret. Internal."""
+"""Settings that differ between servers, or that all of them have lost. No text has the value of a secret."""
 
 from collections.abc import Iterator, Mapping
 

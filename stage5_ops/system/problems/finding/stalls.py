@@ -1,4 +1,4 @@
-"""StallCheck: finds work that waits for agents of which none starts a task, whatever the cause is. Internal."""
+"""StallCheck: finds work that waits for agents of which none starts a task, whatever the cause is."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""The steps of workflows that no task-manager resolves. Internal."""
+"""The steps of workflows that no task-manager resolves."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""SurveyStore: what the checks for problems read from Redis, beside the methods of other stores. Internal."""
+"""SurveyStore: what the checks for problems read from Redis, beside the methods of other stores."""
 
 from collections.abc import Container, Sequence
 from typing import Any, NamedTuple

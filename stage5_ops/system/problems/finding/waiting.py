@@ -1,4 +1,4 @@
-"""The tasks that wait for an agent, and how a problem names their runs. Internal."""
+"""The tasks that wait for an agent, and how a problem names their runs."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

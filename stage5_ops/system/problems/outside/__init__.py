@@ -1,1 +1,1 @@
-"""Reports the problems that can't be stored: the store is down, or all of dts is. Internal."""
+"""Reports the problems that can't be stored: the store is down, or all of dts is."""

@@ -1,4 +1,4 @@
-"""KeptSecrets: the secrets of the default receivers, in memory, for the time in which the store is down. Internal."""
+"""KeptSecrets: the secrets of the default receivers, in memory, for the time in which the store is down."""
 
 from collections.abc import Mapping, Sequence
 

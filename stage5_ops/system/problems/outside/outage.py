@@ -1,4 +1,4 @@
-"""An outage of the store or of the reports, and the file that keeps it across restarts of the server. Internal."""
+"""An outage of the store or of the reports, and the file that keeps it across restarts of the server."""
 
 import logging
 import os

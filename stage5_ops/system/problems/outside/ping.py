@@ -1,4 +1,4 @@
-"""Ping: requests DTS_PING_URL while dts works, so that another service notices when it stops. Internal."""
+"""Ping: requests DTS_PING_URL while dts works, so that another service notices when it stops."""
 
 import logging
 import os

@@ -1,4 +1,4 @@
-"""ReportingWatch: notices that the task-managers report no problems, which they can't report themselves. Internal."""
+"""ReportingWatch: notices that the task-managers report no problems, which they can't report themselves."""
 
 from common.clock import Clock
 from common.store.tasks import TaskStore

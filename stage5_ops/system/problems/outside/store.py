@@ -1,4 +1,4 @@
-"""Checks that the store accepts writes, and reads the schedule and the message that are due first. Internal."""
+"""Checks that the store accepts writes, and reads the schedule and the message that are due first."""
 
 from common.features.queries.agents import scored_members
 from common.features.stage5.teams.projects import DEFAULT_PROJECT

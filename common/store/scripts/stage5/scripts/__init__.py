@@ -1,1 +1,1 @@
-"""Scripts that serve only stage 5, but whose callers are in `common`. Internal."""
+"""Scripts that serve only stage 5, but whose callers are in `common`."""

@@ -1,4 +1,4 @@
-"""Lets a stage in one process skip time. Internal.
+"""Lets a stage in one process skip time.
 
 leases     the leases in the store: those of live members outlast a jump
 activity   the timers in the store, and the work that is under way

@@ -1,1 +1,1 @@
-"""The parts of the form and the editor for jobs. Internal."""
+"""The parts of the form and the editor for jobs."""

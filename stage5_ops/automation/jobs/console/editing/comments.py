@@ -1,4 +1,4 @@
-"""Finds comments in YAML, because a stored job does not keep them. Internal."""
+"""Finds comments in YAML, because a stored job does not keep them."""
 
 from contextlib import suppress
 

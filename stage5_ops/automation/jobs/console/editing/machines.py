@@ -1,4 +1,4 @@
-"""The machines that the form offers, and the steps of a job that none of them can run. Internal."""
+"""The machines that the form offers, and the steps of a job that none of them can run."""
 
 from collections.abc import Iterator
 from contextlib import suppress

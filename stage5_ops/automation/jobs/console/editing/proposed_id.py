@@ -1,4 +1,4 @@
-"""Proposes the id of a job from its title. Internal."""
+"""Proposes the id of a job from its title."""
 
 import hashlib
 import re

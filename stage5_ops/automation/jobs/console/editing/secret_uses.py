@@ -1,4 +1,4 @@
-"""Finds the secrets that the runs of a job would lack. Internal."""
+"""Finds the secrets that the runs of a job would lack."""
 
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""What a new job can begin with. Each example runs as it is. Internal."""
+"""What a new job can begin with. Each example runs as it is."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""Converts between a schedule's times and the fields that the forms for jobs and schedules share. Internal."""
+"""Converts between a schedule's times and the fields that the forms for jobs and schedules share."""
 
 import re
 import unicodedata

@@ -1,4 +1,4 @@
-"""Converts between a task's `http` and the fields of "Call a URL" in the form. Internal."""
+"""Converts between a task's `http` and the fields of "Call a URL" in the form."""
 
 import json
 from collections.abc import Mapping

@@ -1,1 +1,1 @@
-"""The table of days in the console. Internal."""
+"""The table of days in the console."""

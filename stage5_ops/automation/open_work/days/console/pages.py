@@ -1,4 +1,4 @@
-"""The page with the whole table of days, the page of one cell, and the rows that other pages show. Internal."""
+"""The page with the whole table of days, the page of one cell, and the rows that other pages show."""
 
 from contextlib import suppress
 from datetime import date, timedelta

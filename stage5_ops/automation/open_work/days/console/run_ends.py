@@ -1,4 +1,4 @@
-"""Reads how the runs of a cell have ended: their errors, and the last lines of their output. Internal."""
+"""Reads how the runs of a cell have ended: their errors, and the last lines of their output."""
 
 from collections.abc import Sequence
 from contextlib import suppress

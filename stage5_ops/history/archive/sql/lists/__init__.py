@@ -1,1 +1,1 @@
-"""Internal. Lists and counts of archived tasks, in a time that does not depend on their number."""
+"""Lists and counts of archived tasks, in a time that does not depend on their number."""

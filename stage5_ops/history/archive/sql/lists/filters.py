@@ -1,4 +1,4 @@
-"""Internal. A Query as conditions on `tasks`, with the rules of common/features/queries/search.py."""
+"""A Query as conditions on `tasks`, with the rules of common/features/queries/search.py."""
 
 from collections.abc import Sequence
 from dataclasses import replace

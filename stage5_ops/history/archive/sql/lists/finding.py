@@ -1,4 +1,4 @@
-"""Internal. Finds the tasks that match a query, in a time that does not depend on the size of the archive.
+"""Finds the tasks that match a query, in a time that does not depend on the size of the archive.
 
 A query planner can't know whether a filter matches a million rows or none, and a wrong guess reads the whole table.
 So each statement here names the rows that it may read in a subquery with a LIMIT:

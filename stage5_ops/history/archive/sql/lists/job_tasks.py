@@ -1,4 +1,4 @@
-"""Internal. Finds the tasks in the runs of some jobs, as stage5_ops/history/runs/finder.py does in Redis."""
+"""Finds the tasks in the runs of some jobs, as stage5_ops/history/runs/finder.py does in Redis."""
 
 from collections.abc import Sequence
 from dataclasses import replace

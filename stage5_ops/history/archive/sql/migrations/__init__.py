@@ -1,4 +1,4 @@
-"""Internal. Brings the database to the schema of this version. Alembic is imported only when a migration is due."""
+"""Brings the database to the schema of this version. Alembic is imported only when a migration is due."""
 
 import logging
 import secrets

@@ -1,4 +1,4 @@
-"""Internal. Alembic runs this file to migrate. It works in the transaction of `migrate`."""
+"""Alembic runs this file to migrate. It works in the transaction of `migrate`."""
 
 from alembic import context
 

@@ -1,4 +1,4 @@
-"""Internal. The part of the first migration for searches in output and for a job's year."""
+"""The part of the first migration for searches in output and for a job's year."""
 
 import sqlalchemy as sa
 from alembic import op

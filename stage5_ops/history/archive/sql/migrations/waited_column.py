@@ -1,4 +1,4 @@
-"""Internal. Adds `runs.waited_ms`. As in project_columns.py, the version of the schema stays the same."""
+"""Adds `runs.waited_ms`. As in project_columns.py, the version of the schema stays the same."""
 
 import sqlalchemy as sa
 

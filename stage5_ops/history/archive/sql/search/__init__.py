@@ -1,1 +1,1 @@
-"""Internal. Searches in output: the stored part of each log, and its index."""
+"""Searches in output: the stored part of each log, and its index."""

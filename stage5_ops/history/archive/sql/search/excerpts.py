@@ -1,4 +1,4 @@
-"""Internal. The part of a log that the index covers: its beginning and its end, as plain text."""
+"""The part of a log that the index covers: its beginning and its end, as plain text."""
 
 import re
 from collections.abc import Callable

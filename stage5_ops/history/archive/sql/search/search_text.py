@@ -1,4 +1,4 @@
-"""Internal. The text that is searched for, and the words by which the index finds logs that may contain it.
+"""The text that is searched for, and the words by which the index finds logs that may contain it.
 
 The databases differ in what they count as a letter and in how they fold case, and PostgreSQL even by its locale. So
 they see only words of ASCII letters and digits, and only propose logs. Python decides whether one matches.

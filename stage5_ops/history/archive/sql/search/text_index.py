@@ -1,4 +1,4 @@
-"""Internal. Stores the excerpts of logs, with a trigram index of their words: FTS5 in SQLite, pg_trgm in PostgreSQL.
+"""Stores the excerpts of logs, with a trigram index of their words: FTS5 in SQLite, pg_trgm in PostgreSQL.
 
 The index only makes searches faster. If the database can't create it, they read the rows, and give the same answers.
 """

@@ -1,4 +1,4 @@
-"""Internal. Searches whole logs, one piece at a time."""
+"""Searches whole logs, one piece at a time."""
 
 import codecs
 from collections.abc import Callable, Iterator

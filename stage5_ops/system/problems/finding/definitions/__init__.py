@@ -1,1 +1,1 @@
-"""The problems of stored jobs and schedules that can be found before they run. Internal."""
+"""The problems of stored jobs and schedules that can be found before they run."""

@@ -1,4 +1,4 @@
-"""DefinitionCheck: checks the stored jobs and schedules when one of them, a calendar or a secret changes. Internal."""
+"""DefinitionCheck: checks the stored jobs and schedules when one of them, a calendar or a secret changes."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

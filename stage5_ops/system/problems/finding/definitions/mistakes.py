@@ -1,4 +1,4 @@
-"""Finds the jobs and schedules that run, but probably not as their authors mean them to. Internal."""
+"""Finds the jobs and schedules that run, but probably not as their authors mean them to."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

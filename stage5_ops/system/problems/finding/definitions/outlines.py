@@ -1,4 +1,4 @@
-"""Outline: what the checks need to know of a stored job or schedule. Internal.
+"""Outline: what the checks need to know of a stored job or schedule.
 
 Outlines are taken from the stored JSON, because validating thousands of definitions would take seconds.
 """

@@ -1,4 +1,4 @@
-"""Finds the secrets that jobs, schedules, hooks or receivers name, but can't use. Internal."""
+"""Finds the secrets that jobs, schedules, hooks or receivers name, but can't use."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple

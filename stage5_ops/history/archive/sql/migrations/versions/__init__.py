@@ -1,1 +1,1 @@
-"""Internal. One file for each version of the schema. A released one never changes."""
+"""One file for each version of the schema. A released one never changes."""

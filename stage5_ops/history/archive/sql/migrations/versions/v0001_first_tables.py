@@ -1,4 +1,4 @@
-"""Internal. Creates the first tables."""
+"""Creates the first tables."""
 
 from typing import Any
 
