@@ -82,7 +82,7 @@ clean: ## stop what `dts up` runs here, and remove .venv and caches; tasks and s
 	@# In the dev container, .venv is a mount point, which can only be emptied.
 	rm -rf .venv 2>/dev/null || find .venv -mindepth 1 -delete
 	rm -rf .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis dist build
-	find common dts_client dts_start dts_tools simulation stage*_* tests benchmarks -name __pycache__ -prune -exec rm -rf {} +
+	find common dts_client dts_start dts_tools dts_simulation stage*_* tests benchmarks -name __pycache__ -prune -exec rm -rf {} +
 
 format: $(DEV)  ## .. is the code formatted?
 	$(BIN)/ruff format --check --quiet .

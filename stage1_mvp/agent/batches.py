@@ -1,5 +1,4 @@
-"""Divides output and results into batches that arrive within the time limit of one request, even on a slow link.
-"""
+"""Divides output and results into batches that arrive within the time limit of one request, even on a slow link."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain

@@ -17,7 +17,7 @@ COPY common common
 COPY dts_tools dts_tools
 COPY dts_client dts_client
 COPY dts_start dts_start
-COPY simulation simulation
+COPY dts_simulation dts_simulation
 COPY stage1_mvp stage1_mvp
 COPY stage2_zk stage2_zk
 COPY stage3_kafka stage3_kafka

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.long
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
 PAGES = sorted(page for top in (".", "common", "docs/**", "stage*_*") for page in ROOT.glob(f"{top}/*.zh-CN.md"))
 CATALOGUES = sorted(
-    file for top in ("dts_tools", "simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/*zh-CN.toml")
+    file for top in ("dts_tools", "dts_simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/*zh-CN.toml")
 )
 TERMS = {
     rejected: term.strip()

@@ -88,7 +88,7 @@ def test_stage_5_spells_a_field_only_where_it_is_declared() -> None:
 
 
 def test_one_module_of_dts_spells_the_field_unresolved() -> None:
-    everything = sources("common", "dts_*", "stage*", "simulation").items()
+    everything = sources("common", "dts_*", "stage*").items()
     spelling = [path for path, source in everything if "unresolved" in source and fields_in(source, ["unresolved"])]
     assert spelling == ["common/features/stage5/flows/phases.py"]
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 import psutil
 import pytest
 
-from simulation.worker_pool import environment
+from dts_simulation.worker_pool import environment
 
 
 class Simulator:

@@ -10,9 +10,9 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 
-from simulation.plan import ClusterSize, Fault, Plan, TaskKind
-from simulation.run import run_plan, simulation
-from simulation.worker_pool import environment
+from dts_simulation.plan import ClusterSize, Fault, Plan, TaskKind
+from dts_simulation.run import run_plan, simulation
+from dts_simulation.worker_pool import environment
 
 AGENT = "start-granted task-accepted task-started output-read task-ended end-spooled end-reported"
 ORDERED = "work-received agent-chosen assignment-stored assignment-sent assignment-logged"

@@ -12,10 +12,10 @@ from types import CodeType
 
 from common.store import scripts
 from common.store.scripts import linker
-from simulation.guards.catalogue import GUARDS, Edit
-from simulation.guards.removal import ROOT, locate
-from simulation.plan import ClusterSize, Plan
-from simulation.run import run_plan, simulation
+from dts_simulation.guards.catalogue import GUARDS, Edit
+from dts_simulation.guards.removal import ROOT, locate
+from dts_simulation.plan import ClusterSize, Plan
+from dts_simulation.run import run_plan, simulation
 
 
 def edit_script(file: str, edit: Edit) -> None:

@@ -8,10 +8,10 @@ import pytest
 from redis import Redis
 
 from common.store.scripts import source
-from simulation.loop import EventLoop
-from simulation.redis.client import script_name
-from simulation.redis.server import SimulatedRedisServer
-from simulation.threads import now
+from dts_simulation.loop import EventLoop
+from dts_simulation.redis.client import script_name
+from dts_simulation.redis.server import SimulatedRedisServer
+from dts_simulation.threads import now
 
 pytestmark = pytest.mark.long
 

@@ -2,11 +2,11 @@
 
 import inspect
 
-from simulation import fakes
+from dts_simulation import fakes
 
 
 def test_each_method_of_a_fake_has_the_name_that_dts_calls() -> None:
-    """If this fails: you have renamed a method. Rename it in simulation/fakes.py too."""
+    """If this fails: you have renamed a method. Rename it in dts_simulation/fakes.py too."""
     replaced = fakes.replacements(lambda: None).items()
     pairs = [(real, fake) for real, fake in replaced if inspect.isclass(fake) and fake.__module__ == fakes.__name__]
     assert pairs

@@ -3,12 +3,12 @@
 import pytest
 from click.testing import CliRunner
 
+from dts_simulation.command import simulate
+from dts_simulation.guards.catalogue import GUARDS, SCRIPTS, Edit
+from dts_simulation.guards.removal import locate
+from dts_simulation.plan import MEMBERS, MESSAGES, OUTAGES
 from dts_tools.cli.errors import CommandError
 from dts_tools.demo.engine.texts import LANGUAGES, load
-from simulation.command import simulate
-from simulation.guards.catalogue import GUARDS, SCRIPTS, Edit
-from simulation.guards.removal import locate
-from simulation.plan import MEMBERS, MESSAGES, OUTAGES
 from tests.simulation.conftest import Simulator
 
 
@@ -20,7 +20,7 @@ def test_each_edit_changes_one_line_of_the_code() -> None:
 
 
 def test_guards_and_faults_have_texts_in_both_languages() -> None:
-    english, chinese = (dict(load("simulation.guards", language).items()) for language in LANGUAGES)
+    english, chinese = (dict(load("dts_simulation.guards", language).items()) for language in LANGUAGES)
     needed = {f"{name}.{part}" for name in GUARDS for part in ("rule", "effect")}
     assert needed | {f"fault.{kind}" for kind in (*MEMBERS, *MESSAGES, *OUTAGES)} <= english.keys() == chinese.keys()
     assert chinese["lease.rule"] in CliRunner().invoke(simulate, "--guards --lang zh-CN").output
@@ -57,8 +57,8 @@ def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without:
 )
 def test_random_tasks_and_faults_find_a_missing_guard_too(simulator: Simulator, name: str, first: int) -> None:
     program = f"""
-from simulation.plan import ClusterSize, Plan
-from simulation.run import free_memory, run_plan
+from dts_simulation.plan import ClusterSize, Plan
+from dts_simulation.run import free_memory, run_plan
 
 for seed in range({first}, 1001):
     if run_plan(Plan.of(seed, {GUARDS[name].stage}, ClusterSize(tasks=80))).violations:
@@ -89,8 +89,8 @@ for seed in range({first}, 1001):
 def test_the_faults_of_a_guard_find_that_it_is_missing(simulator: Simulator, name: str, likely: int, seen: str) -> None:
     """Changes of dts change what a seed does, so other seeds follow the `likely` one."""
     program = f"""
-from simulation.guards.catalogue import GUARDS
-from simulation.run import run_plan
+from dts_simulation.guards.catalogue import GUARDS
+from dts_simulation.run import run_plan
 
 seeds = [{likely}, *range(1, 100)]
 print(next(seed for seed in seeds if {seen!r} in str(run_plan(GUARDS[{name!r}].plan(seed)).violations)))

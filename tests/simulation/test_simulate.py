@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from simulation.plan import ClusterSize
-from simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
+from dts_simulation.plan import ClusterSize
+from dts_simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
 from tests.simulation.conftest import Simulator
 
 FEW = ClusterSize(tasks=40)
@@ -16,9 +16,9 @@ FEW = ClusterSize(tasks=40)
 def outcome_of(simulator: Simulator, plan: str) -> Outcome:
     program = f"""
 import json
-from simulation.plan import ClusterSize, Plan
-from simulation.run import run_plan
-from simulation.worker import record
+from dts_simulation.plan import ClusterSize, Plan
+from dts_simulation.run import run_plan
+from dts_simulation.worker import record
 
 print(json.dumps(record(run_plan({plan}))))
 """
@@ -53,8 +53,8 @@ def test_seeds_are_divided_among_processes_and_a_seed_is_always_the_same_run(sim
 def test_memory_of_earlier_runs_is_freed() -> None:
     program = """
 import gc, io, sys
-from simulation import worker
-from simulation.plan import ClusterSize
+from dts_simulation import worker
+from dts_simulation.plan import ClusterSize
 
 class Outcomes(io.StringIO):
     def write(self, text):
@@ -88,10 +88,10 @@ def test_a_schedule_goes_on_after_a_wrong_clock_is_corrected(stage: int) -> None
 @pytest.mark.long
 def test_rollouts_right_after_an_outage_reach_every_machine_that_is_on(simulator: Simulator) -> None:
     program = """
-from simulation.clients import ApiClient
-from simulation.cluster import Cluster
-from simulation.plan import ClusterSize, Fault, Plan
-from simulation.run import run_cluster
+from dts_simulation.clients import ApiClient
+from dts_simulation.cluster import Cluster
+from dts_simulation.plan import ClusterSize, Fault, Plan
+from dts_simulation.run import run_cluster
 from common.domain.errors import Unavailable
 from common.features.workflows.workflow import Workflow
 
@@ -118,9 +118,9 @@ for outage in (Fault(9, "outage", "", 12), Fault(9, "down", "redis", 12)):
 @pytest.mark.long
 def test_an_admin_releases_the_tasks_of_replaced_containers(simulator: Simulator) -> None:
     program = """
-from simulation.cluster import Cluster
-from simulation.plan import ClusterSize, Fault, Plan, TaskKind
-from simulation.run import run_cluster
+from dts_simulation.cluster import Cluster
+from dts_simulation.plan import ClusterSize, Fault, Plan, TaskKind
+from dts_simulation.run import run_cluster
 
 faults = [Fault(7, "container", agent, 8) for agent in ("agent-1", "agent-2")]
 kinds = [TaskKind(7.5, waits=True)]
@@ -138,8 +138,8 @@ def test_no_role_logs_an_error_in_a_run_without_faults() -> None:
     """Roles log an exception and continue, so an outdated replacement would silently switch a service off."""
     program = """
 import logging
-from simulation.plan import ClusterSize, Plan, TaskKind
-from simulation.run import run_plan, simulation
+from dts_simulation.plan import ClusterSize, Plan, TaskKind
+from dts_simulation.run import run_plan, simulation
 
 with simulation():
     logging.basicConfig()

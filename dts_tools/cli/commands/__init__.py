@@ -39,7 +39,7 @@ COMMANDS = {
     "help": "dts_tools.cli.root:help_command",
     "docs": "dts_tools.cli.commands.docs:docs",
     "monitor": "stage5_ops.monitoring.command:monitor",
-    "simulate": "simulation.command:simulate",
+    "simulate": "dts_simulation.command:simulate",
     # Plug-ins have these, but finding one there would load the commands of all.
     "run": "stage5_ops.automation.jobs.cli.run:run",
     "job": "stage5_ops.automation.jobs.cli.job:job",

@@ -15,8 +15,6 @@ from common.executors.directory import remove_directory
 from dts_client.bundle_format import Reader
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
-_OUR_PACKAGES = ("common", "simulation")
-"""The packages of dts whose names other projects use too."""
 _removing = threading.Lock()
 """It is held until the copy in `_to_remove` is deleted."""
 _to_remove: SimpleQueue[str] = SimpleQueue()
@@ -48,14 +46,13 @@ def unpack(bundle_id: str, packed: IO[bytes], work_dir: Path) -> str:
 
 
 def prefer_own_packages(copy: str) -> None:
-    """Add `__init__.py` to folders of modules that are named like a package of dts.
+    """Add `__init__.py` to a folder of modules named `common`, which is also the name of a package of dts.
 
     Python takes a folder without that file only if no package of its name is installed, whatever the search order is.
     """
-    for name in _OUR_PACKAGES:
-        package = Path(copy, name)
-        if package.is_dir() and any(package.rglob("*.py")) and not package.with_suffix(".py").exists():
-            (package / "__init__.py").touch()
+    package = Path(copy, "common")
+    if package.is_dir() and any(package.rglob("*.py")) and not package.with_suffix(".py").exists():
+        (package / "__init__.py").touch()
 
 
 def remove(path: str | Path) -> None:

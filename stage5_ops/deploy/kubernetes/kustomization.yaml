@@ -36,7 +36,7 @@ configMapGenerator:
 images:
   - name: dts
     newName: registry.example.internal/dts
-    newTag: "0.25.0"
+    newTag: "0.26.0"
 resources:
   - schedulers.yaml
   - managers.yaml

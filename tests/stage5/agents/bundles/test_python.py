@@ -61,8 +61,8 @@ def test_a_warm_script_imports_what_a_new_python_would(agent: FilesAgent) -> Non
     assert agent.output({"signal.py": "print('mine')"}, "import signal", type="PYTHON") == "mine"
 
 
-@pytest.mark.parametrize("name", ["common", "simulation"])
-def test_a_folder_without_init_comes_before_a_package_of_dts(agent: FilesAgent, public: Path, name: str) -> None:  # noqa: F811
+def test_a_folder_without_init_comes_before_a_package_of_dts(agent: FilesAgent, public: Path) -> None:  # noqa: F811
+    name = "common"
     (public / name).mkdir()
     (public / name / "__init__.py").touch()
     files, env = {f"{name}/tools/text.py": "def main(): print('mine')"}, {"PYTHONPATH": str(public)}

@@ -15,8 +15,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from dts_simulation.worker_pool import environment
 from dts_tools.lab.until import until
-from simulation.worker_pool import environment
 from stage5_ops.agents.unreachable.agent import container
 from stage5_ops.agents.unreachable.agent.boots import BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity
