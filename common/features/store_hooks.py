@@ -41,7 +41,7 @@ __all__ = [
 ]
 
 NOTIFIES = ("linked", "1", "notifies")
-"""The fields and values that mark a task whose end is noted for notifications (scripts/stage5/ends.lua).
+"""The fields and values that mark a task whose end is noted for notifications (automation/jobs/flows/scripts/ends.lua).
 
 The caller appends the value of `notifies`, which is `default` or `workflow`.
 """

@@ -73,7 +73,7 @@ def translatable_load(load: str) -> str:
 
 
 def decode_quota_reason(encoded: str) -> str:
-    """Read the reason with which a script refuses tasks for a quota (scripts/stage5/quotas.lua)."""
+    """Read the reason with which a script refuses tasks for a quota (automation/projects/scripts/quotas.lua)."""
     return decode_phrases(encoded)[0]
 
 

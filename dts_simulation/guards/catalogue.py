@@ -172,7 +172,7 @@ GUARDS: Mapping[str, Guard] = {
     "rate": Guard(
         stage=5,
         prevents="I51",
-        edits=[Edit(f"{SCRIPTS}/stage5/rates.lua", "if due > Time.now then", "if false then")],
+        edits=[Edit("stage5_ops/automation/rates/scripts/rates.lua", "if due > Time.now then", "if false then")],
         tasks=[TaskKind(0.5, rate="10/s")],
         faults=[Fault(0.5, "freeze", "agent-2", 1.0)],
     ),

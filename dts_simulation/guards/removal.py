@@ -51,6 +51,9 @@ def environment_without(guard: Guard) -> Iterator[dict[str, str]]:
             # With the compiled files, which saves time. Python compiles the changed ones again. It writes them under
             # a temporary name, which may disappear during the copy.
             shutil.copytree(ROOT / package, Path(folder, package), ignore=shutil.ignore_patterns("*.pyc.*"))
+        # `common` links the Lua modules of the `stage5_ops` that is next to it.
+        if not Path(folder, "stage5_ops").exists():
+            Path(folder, "stage5_ops").symlink_to(ROOT / "stage5_ops")
         for edit in guard.edits:
             path = Path(folder, locate(edit).file)
             path.chmod(0o600)

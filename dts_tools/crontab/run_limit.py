@@ -8,7 +8,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.schedules.schedule import Schedule
 
 PREFIX = "dts.schedule."
-"""A schedule skips its times while a limit with such a key has no free slot (stage5/job_schedules.lua)."""
+"""A schedule skips its times while a limit with such a key has no free slot (job_schedules.lua)."""
 LONGEST_KEY = 63
 
 

@@ -1,7 +1,7 @@
 """The part of the admission that keeps work within its project, whoever asks for it.
 
 Names are judged by their prefix alone, so no refusal shows what exists in another project. Secrets and bundles have
-their own checks, and common/store/scripts/stage5/borders.lua has those that must be atomic.
+their own checks, and stage5_ops/automation/projects/scripts/borders.lua has those that must be atomic.
 """
 
 from collections.abc import Iterable, Iterator

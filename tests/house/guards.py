@@ -14,13 +14,18 @@ GUARDS = (
         "stage5/automation/once/test_once.py",
         ("once: no second run", f"{STORE}/hooks.lua", "or new.job and Once.admit", "or false and Once.admit"),
         ("once: no retry of done work", f"{STORE}/hooks.lua", "or Once.admit_retry", "or false and Once.admit_retry"),
-        ("once: only the person who insists", f"{STORE}/stage5/once.lua", "key) == caller() and", "key) and"),
+        (
+            "once: only the person who insists",
+            "stage5_ops/automation/open_work/scripts/once.lua",
+            "key) == caller() and",
+            "key) and",
+        ),
     ),
     *tested_by(
         "stage5/automation/jobs/flows/test_undoes.py::test_the_advised_line_decides_and_ends_the_warnings",
         (
             "rollback: only if a step that it undoes has begun",
-            f"{STORE}/stage5/handlers.lua",
+            "stage5_ops/automation/jobs/flows/scripts/handlers.lua",
             "return not begun_steps_to_undo(task, undone_at or '') and",
             "return false and",
         ),
@@ -100,7 +105,7 @@ GUARDS = (
         "stage5/automation/jobs/flows/test_allow_failure.py::test_only_an_approved_step_may_fail",
         (
             "approval: allowFailure does not excuse an expired one",
-            f"{STORE}/stage5/allowed.lua",
+            "stage5_ops/automation/jobs/flows/scripts/allowed.lua",
             ".state ~= 'approved'",
             ".state == 'rejected'",
         ),
@@ -119,7 +124,7 @@ GUARDS = (
         "stage5/automation/jobs/test_project_borders.py::test_the_same_request_in_another_project_is_a_conflict",
         (
             "project: a workflow owns the ids of its later tasks",
-            f"{STORE}/stage5/borders.lua",
+            "stage5_ops/automation/projects/scripts/borders.lua",
             "string.gmatch(new.id .. '.', '()%.')",
             "string.gmatch(new.id, '()$')",
         ),
@@ -137,7 +142,7 @@ GUARDS = (
         "stage5/system/quotas/test_max_running.py::test_a_task_on_the_way_to_its_agent_counts",
         (
             "project: maxRunning counts dispatched tasks",
-            f"{STORE}/stage5/quotas.lua",
+            "stage5_ops/automation/projects/scripts/quotas.lua",
             " + ProjectIndexes.count_in_project(project, 'DISPATCHED')",
             "",
         ),
@@ -283,7 +288,7 @@ GUARDS = (
         "stage5/agents/ownership/test_loans.py::test_the_store_assigns_no_guest_to_an_old_agent",
         (
             "loan: only an agent that can isolate guests gets them",
-            f"{STORE}/stage5/machines.lua",
+            "stage5_ops/agents/ownership/scripts/machines.lua",
             " and string.find(',' .. (known or '') .. ',', ',guests,', 1, true)",
             "",
         ),

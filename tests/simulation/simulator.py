@@ -19,9 +19,10 @@ from dts_simulation.run import run_plan, simulation
 
 
 def edit_script(file: str, edit: Edit) -> None:
-    package, _, name = file.removesuffix(".lua").partition("/scripts/")
-    files = linker.snapshot(f"{package}/scripts".replace("/", "."))
-    files[name] = files[name].replace(edit.old.encode(), edit.new.encode())
+    package = file.partition("/scripts/")[0]
+    linker.snapshot(f"{package}/scripts".replace("/", "."))
+    name = file.removesuffix(".lua").replace("/", ".")
+    linker.FILE_CONTENTS[name] = linker.FILE_CONTENTS[name].replace(edit.old.encode(), edit.new.encode())
     linker.read.cache_clear()
     scripts.source.cache_clear()
 

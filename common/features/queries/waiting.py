@@ -12,7 +12,7 @@ from common.domain.task import UNPLACEABLE, Task
 from common.features.queries.agents import AgentReader
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.rate_waits import next_start, rate_of_line, rate_reasons
-from common.features.stage5.teams.indexes import ProjectIndexes
+from common.features.stage5.teams.indexes import PROJECT_SCRIPTS, ProjectIndexes
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.store.base import decode_valid_tasks
@@ -20,7 +20,7 @@ from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from common.store.dependencies import describe_dependency_wait, describe_limit_wait
 from common.store.keys import Keys
 from common.store.reasons import decode_wait_reason
-from common.store.scripts import STAGE5_SCRIPTS, Scripts
+from common.store.scripts import Scripts
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, decode_phrases, phrase
 from common.text.timestamps import from_ms, to_seconds_or_none
@@ -52,7 +52,7 @@ class WaitingReader(AgentReader):
 
     def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
         super().__init__(redis, keys)
-        self._stage5_scripts = Scripts(redis, self.keys, STAGE5_SCRIPTS)
+        self._project_scripts = Scripts(redis, self.keys, PROJECT_SCRIPTS, only_read=True)
         self._by_project = ProjectIndexes(redis, self.keys)
 
     def ready_ids(self, project: str) -> list[str]:
@@ -61,7 +61,7 @@ class WaitingReader(AgentReader):
         last = "+inf"
         with redis_errors():
             if project != DEFAULT_PROJECT:
-                # Each project has eight lanes below 0 (scripts/stage5/lanes.lua).
+                # Each project has eight lanes below 0 (stage5_ops/base/store/scripts/lanes.lua).
                 number = int(self._redis.hget(self.keys.project_lanes, project) or 0)
                 width = 8 * 10**13
                 first = str(-number * width)
@@ -89,7 +89,7 @@ class WaitingReader(AgentReader):
         if turn is None:
             return 0.0
         # The task's score is the time since which it is ready, minus a minute per level of priority above 4 (see
-        # `add_ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (stage5/lanes.lua).
+        # `add_ready` in lib/queue.lua). A project or a large run adds a multiple of 10**13 (lanes.lua).
         since = turn % 10**13 / 1000 + (int(priority or 4) - 4) * 60
         if rates:
             # The task has kept its turn while it waited for a rate.
@@ -219,7 +219,7 @@ class WaitingReader(AgentReader):
 
     def running_quota(self, project: str) -> str:
         """Return why the ready tasks of a project wait, if it has reached its quota maxRunning; else ''."""
-        most = self._stage5_scripts.call("at_quota", "", [], [project])
+        most = self._project_scripts.call("at_quota", "", [], [project])
         english = "the project {} is at its quota (maxRunning: {}); an admin of the server can raise it"
         return phrase("quota.running", english, project, most) if most else ""
 

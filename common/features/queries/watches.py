@@ -6,10 +6,14 @@ As in ZooKeeper, a watch fires once. A hint can be lost, so a caller that waits 
 from contextlib import suppress
 from typing import Any
 
+from redis import Redis
+
 from common.domain.errors import DtsError
 from common.features.queries.reader import Progress, TaskReader, decode_progress
 from common.features.stage5.output_pace import SMALL_FLEET, WATCHED_FOR
 from common.store.base import milliseconds
+from common.store.keys import Keys
+from common.store.scripts import Scripts
 from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 END, CHANGE = "end", "change"
@@ -23,6 +27,11 @@ class WatchOperations(TaskReader):
 
     In all methods, `watcher` is a unique name of the waiting process, without spaces.
     """
+
+    def __init__(self, redis: Redis, keys: Keys | None = None) -> None:
+        super().__init__(redis, keys)
+        # `note_reader` writes only a hint, which replicas need not confirm.
+        self._output_scripts = Scripts(redis, self.keys, "stage5_ops.agents.output.scripts", only_read=True)
 
     def watch(self, task_id: str, kind: str, watcher: str) -> Progress | None:
         """Ask for one hint about a task, unless the task has ended.
@@ -50,4 +59,4 @@ class WatchOperations(TaskReader):
         used += [keys.printing_agents, keys.watched_agents]
         # It is only a hint, and logs must stay readable in a store that refuses writes.
         with suppress(DtsError):
-            self._stage5_scripts.call("note_reader", "", used, [SMALL_FLEET, milliseconds(WATCHED_FOR)])
+            self._output_scripts.call("note_reader", "", used, [SMALL_FLEET, milliseconds(WATCHED_FOR)])

@@ -1,4 +1,4 @@
-"""The position of a task among tasks that submit each other (common/store/scripts/stage5/descendants.lua)."""
+"""The position of a task among tasks that submit each other (automation/descendants/scripts/descendants.lua)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

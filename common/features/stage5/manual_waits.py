@@ -1,6 +1,6 @@
 """Durations without the times in which a workflow only waited for a person.
 
-common/store/scripts/stage5/manual_waits.lua records those times. This module loads neither pydantic nor redis.
+automation/jobs/flows/scripts/manual_waits.lua records those times. This module loads neither pydantic nor redis.
 """
 
 import json

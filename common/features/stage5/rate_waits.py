@@ -13,7 +13,7 @@ from common.features.stage5.run_warnings import two_rates
 from common.features.stage5.teams.projects import without_project_prefix
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.keys import Keys
-from common.store.scripts import STAGE5_SCRIPTS, Scripts
+from common.store.scripts import Scripts
 from common.text.durations import rough_duration
 from common.text.phrases import encode_phrases, in_sequence, phrase
 from common.transports.redis.client import redis_errors
@@ -68,7 +68,8 @@ def rate_reasons(redis: Redis, keys: Keys, task_ids: Sequence[str]) -> list[str]
     """Return why each task waits; '' for one that waits for no rate. Raises Unavailable."""
     reasons = []
     for batch in batches(task_ids, SCRIPT_BATCH_SIZE):
-        rows = Scripts(redis, keys, STAGE5_SCRIPTS).call("rate_waits", "", [keys.rate_wait_queues], batch)
+        scripts = Scripts(redis, keys, "stage5_ops.automation.rates.scripts", only_read=True)
+        rows = scripts.call("rate_waits", "", [keys.rate_wait_queues], batch)
         reasons += [RateWait(*row).text if row else "" for row in rows]
     return reasons
 

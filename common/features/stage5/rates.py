@@ -1,4 +1,4 @@
-"""The values of the field `rates`, like 10/m. common/store/scripts/stage5/rates.lua enforces them."""
+"""The values of the field `rates`, like 10/m. stage5_ops/automation/rates/scripts/rates.lua enforces them."""
 
 import re
 from dataclasses import dataclass

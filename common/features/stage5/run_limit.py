@@ -1,7 +1,7 @@
 """How long an attempt with `onAgentLost: wait` can run. Its agent and the store both count on this.
 
 The agent counts from before it sends the request to start, and its fence ends the attempt in that time. The store
-counts from each time that it grants the start, which is later, and adds a margin (scripts/stage5/wait.lua).
+counts from each time that it grants the start, which is later, and adds a margin (agents/unreachable/scripts/wait.lua).
 """
 
 TO_START = 10.0

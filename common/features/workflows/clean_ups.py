@@ -1,6 +1,6 @@
 """Clean-ups that name their set-up: steps with `when: always` and `undoes`.
 
-stage5/set_ups.lua decides whether a retry repeats the set-up.
+stage5_ops/automation/reruns/scripts/set_ups.lua decides whether a retry repeats the set-up.
 """
 
 from collections import defaultdict

@@ -172,7 +172,7 @@ def fields_of_members(workflow: Workflow, workflow_id: str, each: Mapping[str, A
 
 
 def member_fields(workflow_id: str, name: str, step: WorkflowTaskSpec, titles: Sequence[str], number: int) -> list[str]:
-    """Return the fields and values that make a task one of the many of a step (stage5/groups.lua)."""
+    """Return the fields and values that make a task one of the many of a step (groups.lua)."""
     own = {"title": titles[number], **turn_fields(step.at_once, len(titles)), "stopAfter": step.stop_after}
     if step.reached:
         own["reached"] = task_id_of(workflow_id, f"{step.reached}.{number}")

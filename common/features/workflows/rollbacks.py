@@ -1,6 +1,6 @@
 """What a rollback undoes: the steps in its `undoes`, or else what its `needs` suggest.
 
-stage5/handlers.lua decides whether a rollback runs. A rollout is a step that works on several machines.
+handlers.lua decides whether a rollback runs. A rollout is a step that works on several machines.
 """
 
 from collections.abc import Callable, Iterator, Mapping

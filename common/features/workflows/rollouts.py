@@ -40,7 +40,7 @@ def check_at_once(value: object) -> None:
 
 
 def turn_fields(at_once: AtOnce | None, count: int) -> dict[str, str]:
-    """Return the fields `atOnce` and `waves` for each of the `count` tasks of a step (stage5/groups.lua)."""
+    """Return the fields `atOnce` and `waves` for each of the `count` tasks of a step (groups.lua)."""
     if not at_once:
         return {}
     *waves, rest = (

@@ -317,7 +317,7 @@ class WorkflowOperations(TaskWriter):
         """Return the outlines of these tasks of a workflow; None if one of them is not in Redis."""
         found, prefix = [], self.keys.task(task_id_of(stored.workflow_id, ""))
         for batch in batches(names, OUTLINES_AT_ONCE):
-            text = self._stage5_scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
+            text = self._scripts.call("outline", "", [prefix], [" ".join(batch), stored.created_at])
             if not text:
                 return None
             found += [TaskOutline(name, *row.split(",")) for name, row in zip(batch, text.split(), strict=True)]
@@ -380,7 +380,7 @@ class WorkflowOperations(TaskWriter):
 
         If one task can't be retried yet, no task is, and all answers are STALE_STATE. `step_round` is internal: it is
         the round of a step that retries its child run. With a `bound`, all answers are FULL if more tasks than that
-        would wait. `repair` is internal, too: see scripts/stage5/repairs.lua. Without `followers`, the run of a job
+        would wait. `repair` is internal, too: see repairs.lua. Without `followers`, the run of a job
         starts no jobs that follow it.
         """
         keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]

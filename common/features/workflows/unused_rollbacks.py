@@ -1,6 +1,6 @@
 """Finds the rollbacks that an unsuccessful run has not used, as after a rejection or a later failure.
 
-Only the end of the whole run shows these. stage5/handlers.lua warns of those that it rules out after a failure.
+Only the end of the whole run shows these. handlers.lua warns of those that it rules out after a failure.
 """
 
 import json

@@ -17,27 +17,20 @@ from common.store.scripts.linker import Line, link, snapshot
 from common.transports.redis.client import redis_errors
 from common.transports.redis.replication import ReplicatedClient, run_confirmed, run_script
 
-STAGE5_SCRIPTS = f"{__name__}.stage5.scripts"
-"""The package of the scripts that `common` calls only for stage 5."""
 READING = frozenset(
     {
         "leader",
         "summaries",
         "outline",
         "inspect",
-        "in_projects",
         "members",
         "watch",
-        "at_quota",
-        "rate_waits",
         "lines",
         "audit",
-        "note_reader",
-        "note_output",
         "read_tail",
     }
 )
-"""Scripts that write nothing that a replica must have."""
+"""The scripts of the core that write nothing that a replica must have."""
 
 _FINAL = ",".join(sorted(FINAL))
 _LINE = re.compile(r'(?:user_script|\[string "[^"]*"\]):(\d+)')
@@ -77,7 +70,7 @@ class Scripts:
         self._redis = redis
         self._folder = folder
         self._reading: frozenset[str] = frozenset()
-        if folder in (__name__, STAGE5_SCRIPTS):
+        if folder == __name__:
             self._reading = READING
         self._direct: ReplicatedClient | None = None
         """The client, if it is one that can wait for replicas and these scripts may need that."""

@@ -20,7 +20,7 @@ from dts_tools.doctor.history.invariants import I42, Violation
 from dts_tools.doctor.history.records import TaskRecords
 
 KEPT = 10_000
-"""How many changes `set_ownership` in common/store/scripts/stage5/machines.lua keeps."""
+"""How many changes `set_ownership` in stage5_ops/agents/ownership/scripts/machines.lua keeps."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.scanning import scan_members
 
 MOST_SETTLED = 400
-"""With so many records of done and closed work, a job forgets the oldest (stage5/work_records.lua)."""
+"""With so many records of done and closed work, a job forgets the oldest (work_records.lua)."""
 _FIELDS = ("job", "work", "jobStartedBy", "jobParams", "createdAt", "parent", "cancelled")
 _DATE = re.compile(r"\d{4}-\d\d-\d\d")
 

@@ -1,4 +1,4 @@
-"""The tasks with `onAgentLost: wait` that wait for their agents. scripts/stage5/wait.lua notes them."""
+"""The tasks with `onAgentLost: wait` that wait for their agents. scripts/wait.lua notes them."""
 
 from redis import Redis
 

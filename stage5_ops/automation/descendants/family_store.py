@@ -1,4 +1,4 @@
-"""Reads who descends from whom, and passes cancels on (common/store/scripts/stage5/descendants.lua)."""
+"""Reads who descends from whom, and passes cancels on (scripts/descendants.lua)."""
 
 from collections.abc import Sequence
 

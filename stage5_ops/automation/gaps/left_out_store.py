@@ -1,6 +1,6 @@
 """The gaps of schedules, and the notes of other runs that did not start.
 
-gaps.lua and left_out.lua in common/store/scripts/stage5 write them.
+scripts/gaps.lua and scripts/left_out.lua write them.
 """
 
 import json

@@ -1,6 +1,6 @@
 """Counts the tasks that a run is known to have before they are created. It reads no store.
 
-The store counts the real tasks, and enforces the budget: common/store/scripts/stage5/budget.lua.
+The store counts the real tasks, and enforces the budget: stage5_ops/automation/jobs/flows/scripts/budget.lua.
 """
 
 from collections.abc import Mapping, Sequence

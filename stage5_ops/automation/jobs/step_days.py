@@ -63,7 +63,7 @@ def scheduled_step_day(lookup: Lookup, schedule: Schedule, time: float, timezone
 
 
 def _reads_time(task: object) -> bool:
-    """The same test as in common/store/scripts/stage5/work_rules.lua."""
+    """The same test as in stage5_ops/automation/open_work/scripts/work_rules.lua."""
     return any(SCHEDULED_AT in str(getattr(task, field, "")) for field in ("content", "args", "http"))
 
 

@@ -8,7 +8,7 @@ from common.text.phrases import phrase
 from stage5_ops.base.work import DATE
 
 MOST_OPEN = 1000
-"""How much open work one job keeps (common/store/scripts/stage5/work_records.lua)."""
+"""How much open work one job keeps (scripts/work_records.lua)."""
 LONGEST_NOTE = 500
 
 OwnerKind = Literal["job", "schedule"]

@@ -1,6 +1,6 @@
 """Reads and closes open work.
 
-The scripts that end runs write the records (common/store/scripts/stage5/open_work.lua). A script that must know
+The scripts that end runs write the records (scripts/open_work.lua). A script that must know
 whether work is still owed calls `OpenWork.state(job, work_id)`, and checks `.open` and `.running`.
 """
 

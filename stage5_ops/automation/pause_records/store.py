@@ -1,4 +1,4 @@
-"""PauseStore: pauses in Redis. common/store/scripts/stage5/pauses.lua enforces them."""
+"""PauseStore: pauses in Redis. scripts/pauses.lua enforces them."""
 
 import json
 import secrets

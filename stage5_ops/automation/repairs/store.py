@@ -1,4 +1,4 @@
-"""Repairs in Redis. common/store/scripts/stage5/repairs.lua moves an item from `waiting` to `running`."""
+"""Repairs in Redis. scripts/repairs.lua moves an item from `waiting` to `running`."""
 
 import json
 from collections.abc import Mapping, Sequence

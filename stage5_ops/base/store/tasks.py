@@ -94,7 +94,7 @@ class StoredTask(StoredRun):
     returned_json = text_field("returned")
     gaps_json = text_field("gaps")
 
-    # Only in steps that a task-manager resolves (common/store/scripts/stage5/steps.lua).
+    # Only in steps that a task-manager resolves (stage5_ops/automation/jobs/flows/scripts/steps.lua).
     plan_json = text_field("step")
     phase = text_field(UNRESOLVED)
     """VALUES, READY or OPEN of common.features.stage5.flows.steps; '' once the step is resolved."""

@@ -8,12 +8,14 @@ from tests.stage1.guards import guards_command, tested_by
 STORE, DECIDE = "common/store/scripts", "stage5_ops/automation/approvals/scripts/decide.lua"
 LATE, HOOKS, LOGIN = "stage5_ops/automation/late_runs", "stage5_ops/automation/webhooks", "stage5_ops/access/login"
 MARK, PROVIDER = f"{LATE}/scripts/mark_late.lua", f"{LOGIN}/oidc/provider.py"
-STAGE_5 = f"{STORE}/stage5"
 CONSOLE, RUNNERS = "stage5_ops/console/security.py", "stage5_ops/system/runners"
 JOIN = "stage5_ops/agents/enrollment/scripts/join.lua"
 JOBS, GATE = "stage5_ops/automation/jobs", "stage5_ops/access/secrets/gate.py"
-RULES = f"{STAGE_5}/approval_rules.lua"
-APPROVALS, AUDIENCE = f"{STAGE_5}/approvals.lua", "stage5_ops/automation/notifications/audience.py"
+RULES = "stage5_ops/automation/approvals/scripts/approval_rules.lua"
+APPROVALS, AUDIENCE = (
+    "stage5_ops/automation/approvals/scripts/approvals.lua",
+    "stage5_ops/automation/notifications/audience.py",
+)
 
 GUARDS = (
     *tested_by(
@@ -35,7 +37,12 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_todays_job.py",
-        ("trust: a waiting step gets the approval", f"{STAGE_5}/used.lua", "approvals_used == 1", "false"),
+        (
+            "trust: a waiting step gets the approval",
+            "stage5_ops/base/store/scripts/used.lua",
+            "approvals_used == 1",
+            "false",
+        ),
         ("trust: a removed job keeps its approval", RULES, "if not summary.approval then", "if false then"),
         ("trust: no secret for an old retry", GATE, 'stored.vouched == "0"', "False"),
         ("trust: no secret after a long wait", GATE, "return workflow.trust.trusted or", "return True or"),
@@ -49,7 +56,12 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/access/trust/test_approvers.py",
-        ("trust: a run records its schedulers", f"{STAGE_5}/runs.lua", "new.fired_for ~= nil", "false"),
+        (
+            "trust: a run records its schedulers",
+            "stage5_ops/automation/jobs/scripts/runs.lua",
+            "new.fired_for ~= nil",
+            "false",
+        ),
         (
             "trust: a cancel ends an unapproved run",
             "common/features/workflows/store.py",
@@ -84,7 +96,12 @@ GUARDS = (
             "(task.id)",
         ),
         ("approval: the start gate refuses it", f"{STORE}/hooks.lua", "return not task.unapproved", "return true"),
-        ("approval: the end uses it up", f"{STAGE_5}/ends.lua", "if approval then", "if false then"),
+        (
+            "approval: the end uses it up",
+            "stage5_ops/automation/jobs/flows/scripts/ends.lua",
+            "if approval then",
+            "if false then",
+        ),
         ("approval: a retry needs a new one", f"{STORE}/hooks.lua", "approval, task.job,", "approval, false,"),
         ("approval: not by who asked for the run", DECIDE, "has_caller(requesters(member))", "false"),
         ("approval: not without a token", DECIDE, "elseif not caller then", "elseif false then"),
@@ -117,7 +134,12 @@ GUARDS = (
     *tested_by(
         "stage5/automation/late_runs/test_schedules.py",
         ("late: not again when the run is created", MARK, "if created < late_at or", "if true or"),
-        ("late: counts from the nominal time", f"{STAGE_5}/runs.lua", "nominal_time(new) or ", ""),
+        (
+            "late: counts from the nominal time",
+            "stage5_ops/automation/jobs/scripts/runs.lua",
+            "nominal_time(new) or ",
+            "",
+        ),
     ),
     *tested_by(
         "stage5/automation/calendars/test_firing.py",
@@ -129,7 +151,7 @@ GUARDS = (
         ),
         (
             "calendar: a schedule gets the current one",
-            f"{STAGE_5}/job_schedules.lua",
+            "stage5_ops/automation/jobs/scripts/job_schedules.lua",
             "elseif new.calendar ~= ''",
             "elseif false",
         ),

@@ -91,7 +91,7 @@ def _ids_in_the_code() -> Iterator[tuple[str, int]]:
                 given = call.args[0 if name == "phrase" else 1]
                 if isinstance(given, ast.Constant) and given.value not in ("", "list"):
                     yield str(given.value), len(call.args) - 2
-    for script in ROOT.glob("common/store/scripts/**/*.lua"):
+    for script in (*ROOT.glob("common/**/*.lua"), *ROOT.glob("stage5_ops/**/*.lua")):
         for found, values in re.findall(r"""['"]((?:run|quota|family)\.[a-z-]+)['"]([^)\]}]*)""", script.read_text()):
             yield found, values.count(",")
 

@@ -5,7 +5,7 @@ from common.domain.status import Answer
 from common.text.phrases import id_of, phrase
 
 CLEAN_UP_RESERVE = 10_000
-"""As in common/store/scripts/stage5/budget.lua."""
+"""As in stage5_ops/automation/jobs/flows/scripts/budget.lua."""
 
 
 def with_reserve(budget: int) -> int:

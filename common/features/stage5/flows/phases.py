@@ -5,7 +5,7 @@ from common.text.phrases import phrase
 UNRESOLVED = "unresolved"
 """The field of a task's hash that has the phase of a step."""
 VALUES, READY, OPEN = "values", "ready", "open"
-"""The values of a task's field `unresolved`; see common/store/scripts/stage5/steps.lua."""
+"""The values of a task's field `unresolved`; see stage5_ops/automation/jobs/flows/scripts/steps.lua."""
 
 
 def step_text(phase: str) -> str:

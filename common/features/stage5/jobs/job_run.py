@@ -36,7 +36,7 @@ class JobRun:
     definition: str = field(default="", compare=False)
     """The job as JSON, if the run is a step with late values or with `once` (common.features.stage5.flows.steps)."""
     cause: tuple[str, ...] = field(default=(), compare=False)
-    """For a new child run or follower: fields and values that name its cause (store/scripts/stage5/ends.lua)."""
+    """For a new child run or follower: fields and values that name its cause (ends.lua)."""
     agent_labels: Mapping[str, Mapping[str, str]] = field(default_factory=dict, compare=False)
     """For the admission: the labels that each parameter demands of its agents. Not stored."""
     number: int = field(default=0, compare=False)

@@ -1,4 +1,4 @@
-"""Reads why the store has refused a run of a job with `once` (common/store/scripts/stage5/once.lua)."""
+"""Reads why the store has refused a run of a job with `once` (stage5_ops/automation/open_work/scripts/once.lua)."""
 
 from typing import Literal, NamedTuple, cast
 

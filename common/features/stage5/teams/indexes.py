@@ -1,6 +1,6 @@
 """Reads the part of an index that belongs to some projects of stage 5.
 
-scripts/stage5/project_indexes.lua keeps these indexes.
+stage5_ops/automation/projects/scripts/project_indexes.lua keeps these indexes.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -12,8 +12,9 @@ from common.domain.query import Query
 from common.domain.task import Task
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.keys import Keys
-from common.store.scripts import STAGE5_SCRIPTS, Scripts
+from common.store.scripts import Scripts
 
+PROJECT_SCRIPTS = "stage5_ops.automation.projects.scripts"
 REMOVED = "-"
 """The runs of removed projects are indexed and counted under this name."""
 Projects = Collection[str] | None
@@ -54,7 +55,7 @@ class ProjectIndexes:
     """Takes the keys of the server's indexes, and scores as ZCOUNT does. Thread-safe; raises Unavailable."""
 
     def __init__(self, redis: Redis, keys: Keys) -> None:
-        self._scripts = Scripts(redis, keys, STAGE5_SCRIPTS)
+        self._scripts = Scripts(redis, keys, PROJECT_SCRIPTS, only_read=True)
 
     def counts(
         self, projects: Collection[str], indexes: Sequence[str], low: str = "-inf", high: str = "+inf"

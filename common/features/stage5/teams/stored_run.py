@@ -33,7 +33,7 @@ class StoredRun:
 
     submitted_by = text_field("submittedBy")
     ancestry = text_field("ancestry")
-    """Its path, if it submits tasks or was submitted by one (scripts/stage5/descendants.lua)."""
+    """Its path, if it submits tasks or was submitted by one (automation/descendants/scripts/descendants.lua)."""
 
     # Only in the runs of jobs; see `encode_job`.
     job_id = text_field("job")

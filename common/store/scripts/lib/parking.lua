@@ -2,7 +2,7 @@
 -- They have no timers. Each wait queue is in one index, from which it is checked as a whole:
 --   agents:<digest>:<lane>   in parking:agents, with its reason in parking:reasons. The leader checks it.
 --   limits:<slots>:<key>     in parking:limits, by the time of its next check (limits.lua).
---   rates:<rate>:<key>       in parking:rates, in the same way (stage5/rate_lines.lua).
+--   rates:<rate>:<key>       in parking:rates, in the same way (stage5_ops/automation/rates/scripts/rate_lines.lua).
 -- A task names its wait queue in the field `parkedIn`. Wait queues are only hints: `enqueue` returns the tasks of a lost
 -- one to the queue of ready tasks. The `enqueue` of a release without parking does that with all parked tasks.
 local Queue = require 'lib.queue'

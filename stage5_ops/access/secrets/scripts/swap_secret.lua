@@ -1,6 +1,6 @@
 -- swap_secret: stores, changes or removes a secret, if it is still as the caller read it.
 -- Returns OK; CONFLICT: the secret or the current key has changed; FULL: its project has too many secrets
-local Borders = require 'stage5.borders'
+local Borders = require 'stage5_ops.automation.projects.scripts.borders'
 
 -- `seen` is its record as read, and `wanted` the new one; '' for none. The caller has encrypted it with `key_id`, which
 -- is '' if the value is unchanged.

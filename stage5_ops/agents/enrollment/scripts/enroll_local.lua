@@ -1,6 +1,6 @@
 -- enroll_local: gives a name and labels to the credential of a server's own agent. Its earlier credential ends.
 -- Returns {OK, the identity}; {SAME, the identity}: it is revoked, and stays so; {TAKEN}: another machine has the name
-local Machines = require 'stage5.machines'
+local Machines = require 'stage5_ops.agents.ownership.scripts.machines'
 local Time = require 'lib.time'
 
 -- `credential` is a hash, and `labels` is JSON. `shares_user` is '1' if the agent's tasks run as the server's user.

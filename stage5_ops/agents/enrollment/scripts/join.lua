@@ -7,8 +7,8 @@
 --         {HAS_SECRET}: a secret is limited to this name; {RUNNING}: its labels would change while it has a lease
 --         {FOREIGN}: the name is taken outside the token's project; {OTHER_PROJECT}: the credential has another owner
 --         {FULL}: `most_agents` are connected, or about to connect
-local Joined = require 'stage5.joined'
-local Machines = require 'stage5.machines'
+local Joined = require 'stage5_ops.agents.enrollment.scripts.joined'
+local Machines = require 'stage5_ops.agents.ownership.scripts.machines'
 local Time = require 'lib.time'
 
 -- `credential` is a hash, like `token_digest`.

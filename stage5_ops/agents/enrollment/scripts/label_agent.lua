@@ -1,7 +1,7 @@
 -- label_agent: changes the labels of a joined agent, and all copies of them. The agent itself does not use them.
 -- Returns {OK, the identity}; {SAME, the identity}; {NOT_FOUND}; {REVOKED}; {LOCAL}: it is a server's own agent;
 --         {FULL}: it would have too many
-local Machines = require 'stage5.machines'
+local Machines = require 'stage5_ops.agents.ownership.scripts.machines'
 local Queue = require 'lib.queue'
 
 -- `to_set` has labels and `to_remove` has names, both as JSON. `expiries` is joined:leases.

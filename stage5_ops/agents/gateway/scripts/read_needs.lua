@@ -3,7 +3,7 @@
 --         1 if it calls a URL};
 --         {} if it does not fit, if its log is in the archive, or if a key is damaged.
 --         A value over `largest_value` bytes is nil
-local Inputs = require 'stage5.inputs'
+local Inputs = require 'stage5_ops.history.archive.scripts.inputs'
 
 local tasks, fields = { unpack(KEYS, 8) }, { unpack(ARGV, 5) }
 local room, largest_value = tonumber(ARGV[3]), tonumber(ARGV[4])

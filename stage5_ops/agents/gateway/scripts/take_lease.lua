@@ -2,7 +2,7 @@
 -- Returns {answer, the length of the lease in ms}
 --         OK; SAME: this boot has it already; FENCED: another boot has it; TERMINAL: this boot was evicted, or its id
 --         is that of another agent's boot; STALE_STATE: its labels have just changed
-local Joined = require 'stage5.joined'
+local Joined = require 'stage5_ops.agents.enrollment.scripts.joined'
 local Time = require 'lib.time'
 
 local lease, known_agents, evicted, lease_prefix, joined_agents, credentials, by_boot = unpack(KEYS, 8, 14)

@@ -1,7 +1,7 @@
 -- change_ownership: gives a joined machine to a project, or changes a loan. Repeating it changes nothing.
 -- Returns OK; SAME; NOT_FOUND: the machine, or with `accept` the offer; DIRECT, LOCAL, REVOKED: the agent is;
 --         BUSY: it has tasks; NO_PROJECT; OWNER: the guest owns it; FULL: it has too many loans
-local Machines = require 'stage5.machines'
+local Machines = require 'stage5_ops.agents.ownership.scripts.machines'
 
 -- `ownerships` is agents:projects.
 local ownerships, projects, joined_agents, credentials, known_agents, in_flight = unpack(KEYS, 8, 13)

@@ -1,4 +1,4 @@
--- forget_unreachable: removes the note of stage5/wait.lua from tasks that have ended, or whose agent is back.
+-- forget_unreachable: removes the note of wait.lua from tasks that have ended, or whose agent is back.
 -- Returns OK
 
 local unreachable, task_prefix, lease_prefix = unpack(KEYS, 8, 10)

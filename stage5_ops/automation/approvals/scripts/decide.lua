@@ -3,14 +3,14 @@
 -- Returns OK; SAME: this caller has decided so before; NOT_FOUND; CLOSED: no request is open, or it has just expired;
 --         RENEWED: another request is open; ANONYMOUS: the caller has no token; OWN: the caller asked for the run;
 --         AUTHOR: the caller wrote a part of it, and is not an admin; ROLE: it needs an admin
-local ApprovalRules = require 'stage5.approval_rules'
-local Approvals = require 'stage5.approvals'
+local ApprovalRules = require 'stage5_ops.automation.approvals.scripts.approval_rules'
+local Approvals = require 'stage5_ops.automation.approvals.scripts.approvals'
 local Deadlines = require 'lib.deadlines'
-local ManualWaits = require 'stage5.manual_waits'
-local Notifications = require 'stage5.notifications'
-local People = require 'stage5.people'
+local ManualWaits = require 'stage5_ops.automation.jobs.flows.scripts.manual_waits'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
+local People = require 'stage5_ops.base.store.scripts.people'
 local Queue = require 'lib.queue'
-local Steps = require 'stage5.steps'
+local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 local Time = require 'lib.time'
 
 local key, delayed, pending, wakeup, expiring, waiting = unpack(KEYS, 8, 13)

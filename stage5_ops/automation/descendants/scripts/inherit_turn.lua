@@ -1,6 +1,6 @@
 -- inherit_turn: moves ready tasks to just before the earliest turn that one of their waiting parents had in the queue.
 -- Returns OK
-local Lanes = require 'stage5.lanes'
+local Lanes = require 'stage5_ops.base.store.scripts.lanes'
 local Parking = require 'lib.parking'
 local Time = require 'lib.time'
 

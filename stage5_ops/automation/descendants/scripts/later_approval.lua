@@ -1,6 +1,6 @@
 -- later_approval: finds a job that has got an approval since one of its runs was created.
 -- Returns the id of the job, or ''
-local ApprovalRules = require 'stage5.approval_rules'
+local ApprovalRules = require 'stage5_ops.automation.approvals.scripts.approval_rules'
 
 local count = (#ARGV - 2) / 4
 local function request(n)

@@ -1,13 +1,13 @@
 -- doubt_work: marks the work of a job that was not done in the restored backup, because the old system may have done it
 -- since. With `once`, that includes its unfinished runs. Repeating it changes nothing.
 -- Returns the ids of those runs that have no task at work. The caller cancels them
-local OpenWork = require 'stage5.open_work'
-local Repairs = require 'stage5.repairs'
-local Restores = require 'stage5.restores'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local Repairs = require 'stage5_ops.automation.repairs.scripts.repairs'
+local Restores = require 'stage5_ops.automation.open_work.scripts.restores'
 local Time = require 'lib.time'
-local WorkIds = require 'stage5.work_ids'
-local WorkRecords = require 'stage5.work_records'
-local WorkRules = require 'stage5.work_rules'
+local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 local Workflows = require 'lib.workflows'
 
 local job = ARGV[3]

@@ -1,11 +1,11 @@
 -- open_gap: lists the work in a gap of a schedule that is neither done, closed nor listed, and uses up the gap.
 -- Returns OK; STALE_STATE: somebody else has done that
-local Gaps = require 'stage5.gaps'
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
+local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local Shared = require 'shared'
 local Time = require 'lib.time'
-local WorkRecords = require 'stage5.work_records'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 -- `seen` is the gap as the caller read it. `owed` is an Owed (left_out_store.py).
 local job, seen = ARGV[3], ARGV[4]

@@ -1,8 +1,8 @@
 -- open_left_out: opens the work of one note of runs that did not start, and uses up the note.
 -- Returns OK; STALE_STATE: the note has changed, or it is from a pause and the job is paused again
 local Agents = require 'lib.agents'
-local LeftOut = require 'stage5.left_out'
-local Pauses = require 'stage5.pauses'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Shared = require 'shared'
 
 -- `seen` is the note as the caller read it. `owed` is an Owed (left_out_store.py).

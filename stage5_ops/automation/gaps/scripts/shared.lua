@@ -1,11 +1,11 @@
 -- What open_left_out and open_gap have in common. `owed` is an Owed (left_out_store.py).
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
-local Restores = require 'stage5.restores'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local Restores = require 'stage5_ops.automation.open_work.scripts.restores'
 local Time = require 'lib.time'
-local WorkIds = require 'stage5.work_ids'
-local WorkRecords = require 'stage5.work_records'
-local WorkRules = require 'stage5.work_rules'
+local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 local function has_run(run)
   return redis.call('EXISTS', space .. 'task:' .. run.run_id, space .. 'workflow:' .. run.run_id) > 0

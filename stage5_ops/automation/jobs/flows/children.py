@@ -1,6 +1,6 @@
 """Steps that name a job with a workflow: each starts a child run, and ends as that run does.
 
-The scripts that create or retry the child run also set the step's `childRound` (common/store/scripts/stage5/ends.lua).
+The scripts that create or retry the child run also set the step's `childRound` (scripts/ends.lua).
 Most cancels don't come here: scripts/take_steps.lua passes them on.
 """
 

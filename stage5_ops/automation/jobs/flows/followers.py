@@ -1,7 +1,7 @@
 """The service of every task-manager that starts the jobs with `after`.
 
 The script that ends a run adds its followers to after:due, and the script that creates a follower's run removes it
-(common/store/scripts/stage5/ends.lua). So everything here can be repeated, also by several task-managers at once.
+(scripts/ends.lua). So everything here can be repeated, also by several task-managers at once.
 """
 
 import json

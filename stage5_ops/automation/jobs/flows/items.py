@@ -1,6 +1,6 @@
 """ForEach: the kind of step that creates a task for each item of a list, and ends after them.
 
-Cancel and retry reach the items in their own scripts: see common/store/scripts/stage5/items.lua.
+Cancel and retry reach the items in their own scripts: see scripts/items.lua.
 """
 
 from collections.abc import Sequence

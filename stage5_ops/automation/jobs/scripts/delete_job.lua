@@ -1,11 +1,11 @@
 -- delete_job: deletes a job with its revisions and its own schedule. Its runs stay, and running ones continue.
 -- Returns OK; NOT_FOUND; CONFLICT: it has another revision; FENCED: it has secrets, and the caller is not an admin
-local Pauses = require 'stage5.pauses'
-local ProjectLists = require 'stage5.project_lists'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
-local WorkIndex = require 'stage5.work_index'
-local WorkRecords = require 'stage5.work_records'
+local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 -- `seen` is the revision that the caller saw, or '' for any. `admin` is '1' if the caller is one.
 local job, revisions, jobs, deleted = unpack(KEYS, 8, 11)

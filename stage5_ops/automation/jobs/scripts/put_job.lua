@@ -3,16 +3,16 @@
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
 --         STALE_STATE: the schedule with its id was changed meanwhile, or is not the job's, or its calendar was changed
-local Gaps = require 'stage5.gaps'
+local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
 local History = require 'lib.history'
-local JobSchedules = require 'stage5.job_schedules'
-local ProjectLists = require 'stage5.project_lists'
-local RunOrder = require 'stage5.run_order'
+local JobSchedules = require 'stage5_ops.automation.jobs.scripts.job_schedules'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
+local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Schedules = require 'lib.schedules'
 local Shared = require 'shared'
 local Time = require 'lib.time'
-local WorkIndex = require 'stage5.work_index'
-local WorkKeys = require 'stage5.work_keys'
+local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
+local WorkKeys = require 'stage5_ops.automation.open_work.scripts.work_keys'
 
 -- `seen` is the revision that the caller saw: '' for any, '0' for none. `admin`, `secrets` and `sets_source` are '1' for
 -- yes. `spec` is JSON, like the `summary` that lists show. `git_commit` can be ''. Without a schedule, `schedule.id` is nil.

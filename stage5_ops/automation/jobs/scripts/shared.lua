@@ -1,7 +1,7 @@
 -- What put_job and delete_job have in common.
-local Followers = require 'stage5.followers'
-local Gaps = require 'stage5.gaps'
-local JobSchedules = require 'stage5.job_schedules'
+local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
+local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
+local JobSchedules = require 'stage5_ops.automation.jobs.scripts.job_schedules'
 
 -- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
 local function index_follower(id, old_summary, new_summary)

@@ -1,9 +1,9 @@
 -- mark_late: marks a task or workflow as late, and leaves the note for its notification. Repeating it changes nothing.
 -- Returns OK; SAME: it is marked already, or was deleted; SHUT: the system is on hold
 local Agents = require 'lib.agents'
-local Archive = require 'stage5.archive'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
 local History = require 'lib.history'
-local Notifications = require 'stage5.notifications'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 

@@ -3,7 +3,7 @@
 -- Returns OK; SAME: somebody else has checked or changed it; STALE_STATE: one of the runs exists by now;
 --         SHUT: the system is on hold
 local Agents = require 'lib.agents'
-local Notifications = require 'stage5.notifications'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local Shared = require 'shared'
 local Time = require 'lib.time'
 

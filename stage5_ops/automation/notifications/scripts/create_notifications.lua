@@ -1,8 +1,8 @@
 -- create_notifications: decides on notes in notifications:ended, in order. Removes each, and stores the
 -- notifications that follow from it. Repeating it changes nothing.
 -- Returns OK; SAME: somebody else has decided on one of them, so the later ones were left alone.
-local Archive = require 'stage5.archive'
-local Notifications = require 'stage5.notifications'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 

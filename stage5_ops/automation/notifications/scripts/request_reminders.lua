@@ -1,6 +1,6 @@
 -- request_reminders: leaves the note from which a project's reminders follow, if any are due. It may be repeated.
 -- Returns OK
-local Notifications = require 'stage5.notifications'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 
 local reminded = KEYS[8]
 local project = ARGV[3]

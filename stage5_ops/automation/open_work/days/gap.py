@@ -1,4 +1,4 @@
-"""The times that a schedule has passed without a run. common/store/scripts/stage5/gaps.lua finds them."""
+"""The times that a schedule has passed without a run. stage5_ops/automation/gaps/scripts/gaps.lua finds them."""
 
 import json
 from collections.abc import Iterator, Mapping

@@ -14,7 +14,7 @@ ROWS_PER_SCRIPT = 5
 """A row usually has 20 records, and never more than 3,400."""
 
 Record = Mapping[str, Any]
-"""A record of open, done or closed work, or of an unfinished run (common/store/scripts/stage5/open_work.lua)."""
+"""A record of open, done or closed work, or of an unfinished run (automation/open_work/scripts/open_work.lua)."""
 
 
 class StoredTimes(TypedDict):
@@ -48,7 +48,7 @@ class StoredRow(TypedDict):
     kind: OwnerKind
     createdAt: str
     rules: Mapping[str, Any]
-    """See common/store/scripts/stage5/work_rules.lua."""
+    """See stage5_ops/automation/open_work/scripts/work_rules.lua."""
     zone: NotRequired[str | None]
     after: NotRequired[Mapping[str, Any] | None]
     defaults: Mapping[str, Any]

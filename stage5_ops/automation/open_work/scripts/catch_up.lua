@@ -1,6 +1,6 @@
 -- catch_up: records the ends of runs that processes of an earlier release have stored. Each call checks one batch.
 -- Returns OK
-local OpenWork = require 'stage5.open_work'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 
 local round = tonumber(ARGV[3]) -- It counts the calls, and so chooses the batch.
 

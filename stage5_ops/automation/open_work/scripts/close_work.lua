@@ -1,9 +1,9 @@
 -- close_work: closes open work of a job with a note, or the work of an unfinished run that is about to be cancelled.
 -- Returns the ids of the work that it has closed
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local Time = require 'lib.time'
-local WorkRecords = require 'stage5.work_records'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 -- `chosen` is a JSON list of ids, or '' for all that is listed by default.
 local job, note, chosen = unpack(ARGV, 3, 5)

@@ -1,6 +1,6 @@
 -- count_work: returns for each job how much open work it has, with any reason. Writes nothing.
 -- It usually reads one record of each list, however long that is.
-local OpenWork = require 'stage5.open_work'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 
 local jobs = { unpack(ARGV, 3) }
 

@@ -1,9 +1,9 @@
 -- list_work: returns the open work of jobs, the oldest first. Writes nothing.
 -- Returns JSON, per job: {count, dropped, days, followers, work: results of `OpenWork.state`, each with its `id`}.
 --         `work` has at most `limit` of each list
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
-local WorkRules = require 'stage5.work_rules'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 local limit, all_reasons, jobs = tonumber(ARGV[3]), ARGV[4] == '1', { unpack(ARGV, 5) }
 

@@ -1,7 +1,7 @@
 -- note_definitions: completes the rules and the index of the jobs and schedules with these ids. An earlier release may
 -- have stored or deleted them.
 -- Returns OK
-local WorkIndex = require 'stage5.work_index'
+local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
 
 for _, id in ipairs({ unpack(ARGV, 3) }) do
   local spec, is_own = hmget(space .. 'schedule:' .. id, 'spec', 'ownedByJob')

@@ -1,8 +1,8 @@
 -- note_step_day: lets the runs for a day find its open work, which release 0.22.0 or earlier has not recorded by day.
 -- Returns OK; NOT_FOUND: the work is not open, or has its day already
-local OpenWork = require 'stage5.open_work'
-local WorkIds = require 'stage5.work_ids'
-local WorkRecords = require 'stage5.work_records'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 -- `done` has the `run`, `number` and `began` of a manual run that has done this day, or is empty.
 local job, id, day = unpack(ARGV, 3, 5)

@@ -1,10 +1,10 @@
 -- work_states: returns what is known of the work of some runs, which need not exist. Writes nothing.
 -- Returns JSON, per question: the result of `OpenWork.state`, with its `id`. With `ifCancelled`, also the `days` and
 --         `followers` of its job, and as `open` what stays undone if that run is cancelled
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
-local WorkIds = require 'stage5.work_ids'
-local WorkRules = require 'stage5.work_rules'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 -- Each has an `owner`, `params` (JSON) and the `day` of its steps or ''. It also has either `scheduledAt`, or the `run`
 -- with its `createdAt` and `number`.

@@ -1,6 +1,6 @@
 -- list_pauses: finds the pauses that have not ended. Writes nothing.
 -- Returns per pause {its record, 1 if it is in force, its jobs}
-local Pauses = require 'stage5.pauses'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 
 -- With '', the pauses of all jobs.
 local job = ARGV[3]

@@ -1,6 +1,6 @@
 -- put_pause: pauses all of the jobs or none, and deletes the records of pauses that have ended.
 -- Returns {'OK', the record}; {'NOT_FOUND', job}; {'FULL', job}: it has too many pauses
-local Pauses = require 'stage5.pauses'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Time = require 'lib.time'
 
 -- The times are in ms, or '' for now and for no end.

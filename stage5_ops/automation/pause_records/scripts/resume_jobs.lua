@@ -1,6 +1,6 @@
 -- resume_jobs: ends one pause for these jobs, or calls it off if it has not begun.
 -- Returns the jobs that were in it
-local Pauses = require 'stage5.pauses'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Time = require 'lib.time'
 
 local id, jobs = ARGV[3], cjson.decode(ARGV[4])

@@ -1,6 +1,6 @@
 -- stopped_times: finds the scheduled times of a job whose runs a pause would leave out now. Writes nothing.
 -- Returns those times, in seconds
-local Pauses = require 'stage5.pauses'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 
 local job, times = ARGV[3], cjson.decode(ARGV[4])
 

@@ -1,8 +1,8 @@
 -- put_project: adds, changes or removes a project, unless somebody else has changed it since the caller read it.
 -- Returns OK; SAME: it is like that already; CONFLICT: it was changed;
 --         FENCED: a run has started since the caller's check, so the project can't be added or removed
-local ProjectIndexes = require 'stage5.project_indexes'
-local ProjectLists = require 'stage5.project_lists'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local Time = require 'lib.time'
 
 local projects, all_tasks, all_workflows = unpack(KEYS, 8, 10)

@@ -1,7 +1,7 @@
 -- wake_rates: puts the tasks whose rates allow a start into the queue. `assign` checks again, so anybody may repeat this.
 -- Returns {the time, the time of the next check or '' if no task waits}, in ms
-local RateLines = require 'stage5.rate_lines'
-local Rates = require 'stage5.rates'
+local RateLines = require 'stage5_ops.automation.rates.scripts.rate_lines'
+local Rates = require 'stage5_ops.automation.rates.scripts.rates'
 local Time = require 'lib.time'
 
 -- The time that the caller's last call has returned, or ''. The script finds the tasks, so it builds their keys.

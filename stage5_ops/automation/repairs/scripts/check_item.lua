@@ -1,6 +1,6 @@
 -- check_item: finds what keeps a waiting item of a repair from starting, or a running one from ending. Writes nothing.
 -- Returns {the code of a reason, whom it is about}; {} if there is none
-local Repairs = require 'stage5.repairs'
+local Repairs = require 'stage5_ops.automation.repairs.scripts.repairs'
 
 local ticket, state = ARGV[3], ARGV[4]
 

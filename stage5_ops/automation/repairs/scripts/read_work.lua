@@ -1,8 +1,8 @@
 -- read_work: returns some pieces of work, as far as they are open. Writes nothing.
 -- Returns JSON: results of `OpenWork.state`, each with its `job` and `id`, and the `days` and `followers` of the job
-local LeftOut = require 'stage5.left_out'
-local OpenWork = require 'stage5.open_work'
-local WorkRules = require 'stage5.work_rules'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 -- Pairs of the ids of a job and of its work.
 local wanted = decoded(ARGV[3])

@@ -1,8 +1,8 @@
 -- warn_of_repeats: records what a task or workflow repeats that was just retried.
 -- Returns OK; NOT_FOUND
-local Archive = require 'stage5.archive'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
 local Status = require 'lib.status'
-local Warnings = require 'stage5.warnings'
+local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 -- `lines` are added to its `warnings`, and `notes` become its field `repeats`.
 local run, lines, notes = KEYS[8], ARGV[3], ARGV[4]

@@ -1,8 +1,8 @@
 """Brings results back into Redis for the tasks that need them.
 
-A task waits until the status and the value of each needed task are back (stage5/archived.lua). They stay until it has
+A task waits until the status and the value of each needed task are back (archived.lua). They stay until it has
 ended. So does its log, until the store is crowded for the first time. From then on, a log comes back only for
-processes that can't read it from the archive (stage5/inputs.lua).
+processes that can't read it from the archive (stage5_ops/history/archive/scripts/inputs.lua).
 """
 
 import logging

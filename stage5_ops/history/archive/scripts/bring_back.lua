@@ -2,7 +2,7 @@
 -- Of a task that is still in Redis it adds only the `result`. All of them then stay for another retention.
 -- Returns OK; STALE_STATE: the archive has a newer revision by now; CONFLICT: a newer task or workflow has one of the
 --         ids. With these two, nothing was changed.
-local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'

@@ -1,9 +1,9 @@
 -- drop_output: deletes the logs and the long `result` of archived tasks. They stay while a task that needs them has not
 -- ended, so that it can start without the archive. In a crowded store, they stay only for the reasons in
--- stage5/inputs.lua.
+-- inputs.lua.
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {}}
 local Agents = require 'lib.agents'
-local Inputs = require 'stage5.inputs'
+local Inputs = require 'stage5_ops.history.archive.scripts.inputs'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'

@@ -3,9 +3,9 @@
 -- A workflow leaves with all its steps at once; the items of `forEach` follow.
 -- Returns {how many tasks it is done with, {{id, created} to look up first}, {{id, hash} of workflows to store first}}
 local Agents = require 'lib.agents'
-local Descendants = require 'stage5.descendants'
-local OldRuns = require 'stage5.old_runs'
-local ProjectIndexes = require 'stage5.project_indexes'
+local Descendants = require 'stage5_ops.automation.descendants.scripts.descendants'
+local OldRuns = require 'stage5_ops.automation.jobs.scripts.old_runs'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Retention = require 'lib.retention'
 local Shared = require 'shared'
 local Status = require 'lib.status'

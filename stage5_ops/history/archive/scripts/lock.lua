@@ -4,7 +4,7 @@
 local Agents = require 'lib.agents'
 local Shared = require 'shared'
 local Tools = require 'lib.tools'
-local Turns = require 'stage5.turns'
+local Turns = require 'stage5_ops.base.store.scripts.turns'
 
 local lock, state = space .. 'archive:lock', space .. 'archive:state'
 -- A time of 0 releases the lock.

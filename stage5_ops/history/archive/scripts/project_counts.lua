@@ -1,6 +1,6 @@
 -- project_counts: counts the tasks of some projects, including those that are only in the archive. Writes nothing.
 -- Returns JSON: status -> number
-local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Status = require 'lib.status'
 
 local by_status, by_project = space .. 'archive:counts', space .. 'archive:projects'

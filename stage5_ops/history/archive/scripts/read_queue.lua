@@ -3,7 +3,7 @@
 -- Returns {now, 1 if more tasks follow, tasks, {{id, hash} of their workflows}}
 --         a task is {id, revision, what is wrong with it} or
 --         {id, revision, '', created (ms), ended (ms), hash, history, who needs it, late output, {{attempt, length, log}}}
-local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'

@@ -1,6 +1,6 @@
 -- What the archive's scripts share. They find their tasks in the store, so they build all keys.
-local Archive = require 'stage5.archive'
-local ProjectIndexes = require 'stage5.project_indexes'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'

@@ -1,7 +1,7 @@
 -- lost_uploads: adds a warning to successful tasks whose agents have stopped sending their files.
 -- Returns how many tasks it has looked at
 local Agents = require 'lib.agents'
-local Archive = require 'stage5.archive'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
 local Shared = require 'shared'
 local Time = require 'lib.time'
 

@@ -2,7 +2,7 @@
 -- {"at": time of its agent's last request (ms), and once the list is stored: "size" of the stream, "stored" bytes}.
 -- `artifactsAt` is the latest `at` of an unfinished upload. It keeps the task in Redis for a while.
 -- Returns the field; '' if Redis has neither the task nor its stub
-local Archive = require 'stage5.archive'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 local Time = require 'lib.time'

@@ -1,8 +1,8 @@
 -- What the scripts about uploads share.
-local Archive = require 'stage5.archive'
-local Ends = require 'stage5.ends'
-local Notifications = require 'stage5.notifications'
-local Warnings = require 'stage5.warnings'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
+local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
+local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
+local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 local function complete(upload)
   return upload.size and upload.stored >= upload.size

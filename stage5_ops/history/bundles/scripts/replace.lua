@@ -2,9 +2,9 @@
 -- A running attempt may still download its bundle, so its task stays as it is.
 -- Returns per task OK; SAME: it has that bundle; STALE_STATE: it runs; TERMINAL: it succeeded, and no retry repeats it;
 --         FENCED: only an admin may change it; NOT_FOUND: also if it is in the archive, or its id has a new task
-local Archive = require 'stage5.archive'
+local Archive = require 'stage5_ops.history.archive.scripts.archive'
 local History = require 'lib.history'
-local NewFiles = require 'stage5.new_files'
+local NewFiles = require 'stage5_ops.history.bundles.scripts.new_files'
 local Status = require 'lib.status'
 
 -- `created_at` is that of all the tasks, and `admin` is whether the caller is an admin.

@@ -2,7 +2,7 @@
 -- Returns JSON, per task: {id, since when (ms), name, agent, workflow, schedule, job, the job of its workflow,
 --         the step that started its workflow}. The agent of a step of `onEach` with a child run is its machine.
 --         A step counts as RUNNING while a task of its child run does.
-local ProjectLists = require 'stage5.project_lists'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local Shared = require 'shared'
 local Status = require 'lib.status'
 

@@ -1,5 +1,5 @@
 -- Reads a run, the state of a job's schedule, and whether the caller may see a run.
-local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
 

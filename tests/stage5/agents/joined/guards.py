@@ -6,7 +6,7 @@ python -m tests.stage5.agents.joined.guards          or with words from their na
 from tests.stage1.guards import guards_command, tested_by
 
 OUTAGE, BOOTS = "stage5_ops/agents/unreachable/agent/outage.py", "stage5_ops/agents/unreachable/agent/boots.py"
-WAIT, GATEWAY = "common/store/scripts/stage5/wait.lua", "stage5_ops/agents/gateway"
+WAIT, GATEWAY = "stage5_ops/agents/unreachable/scripts/wait.lua", "stage5_ops/agents/gateway"
 SANDBOX, EXCHANGE = "stage5_ops/agents/sandbox", "stage5_ops/agents/joined/exchange.py"
 
 

@@ -48,6 +48,8 @@ def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], t
     number, claim, file, code, replacement = broken
     for package in {"dts_start", "dts_client", "common", file.partition("/")[0]}:
         shutil.copytree(ROOT / package, tmp_path / package)
+    # `common` links the Lua modules of the `stage5_ops` that is next to it.
+    (tmp_path / "stage5_ops").symlink_to(ROOT / "stage5_ops")
     Guard(claim, file, ((code, replacement),), ()).switch_off(tmp_path)
 
     done = run_dts("replay", number, PYTHONPATH=f"{tmp_path}:{ROOT}")

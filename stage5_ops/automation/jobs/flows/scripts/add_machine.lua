@@ -2,17 +2,17 @@
 -- The tasks are named by their ids, so the script builds their keys.
 -- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids;
 --         {FULL, the reason}: the project is at its quota
-local Approvals = require 'stage5.approvals'
-local Ends = require 'stage5.ends'
-local Gates = require 'stage5.gates'
-local Handlers = require 'stage5.handlers'
+local Approvals = require 'stage5_ops.automation.approvals.scripts.approvals'
+local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
+local Gates = require 'stage5_ops.automation.approvals.scripts.gates'
+local Handlers = require 'stage5_ops.automation.jobs.flows.scripts.handlers'
 local History = require 'lib.history'
-local ManualWaits = require 'stage5.manual_waits'
+local ManualWaits = require 'stage5_ops.automation.jobs.flows.scripts.manual_waits'
 local NewTask = require 'lib.new_task'
-local People = require 'stage5.people'
-local Quotas = require 'stage5.quotas'
+local People = require 'stage5_ops.base.store.scripts.people'
+local Quotas = require 'stage5_ops.automation.projects.scripts.quotas'
 local Shared = require 'shared'
-local Warnings = require 'stage5.warnings'
+local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 local Workflows = require 'lib.workflows'
 
 -- lib/new_task.lua names the first keys. The caller has read the workflow's createdAt and tasks. `admin` is '1' if an admin

@@ -1,12 +1,12 @@
 -- leave_out_follower: drops a start if the follower is paused, or was when the run before it ended; or if the
 -- system of a backup may have done its day.
 -- Returns OK; SAME: nothing stops it, or it is no longer due
-local Followers = require 'stage5.followers'
-local LeftOut = require 'stage5.left_out'
-local Pauses = require 'stage5.pauses'
-local Restores = require 'stage5.restores'
+local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
+local Restores = require 'stage5_ops.automation.open_work.scripts.restores'
 local Time = require 'lib.time'
-local WorkRules = require 'stage5.work_rules'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 local member, job, note_json = unpack(ARGV, 3, 5)
 local note = { params = ARGV[6], given = ARGV[7], untrusted = ARGV[8] }

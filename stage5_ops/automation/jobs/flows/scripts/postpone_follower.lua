@@ -1,6 +1,6 @@
 -- postpone_follower: stores why a follower could not start, and when it is tried again. Without a reason, drops the start.
 -- Returns 1 if that start has failed for the first time
-local Followers = require 'stage5.followers'
+local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
 local Time = require 'lib.time'
 
 local due, troubles = KEYS[8], KEYS[10]

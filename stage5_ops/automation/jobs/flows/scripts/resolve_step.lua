@@ -3,16 +3,16 @@
 -- it is being resolved.
 -- Returns OK; STALE_STATE: the step has changed; {CONFLICT, the reason}: the `once` of its job refuses to run it
 local History = require 'lib.history'
-local Once = require 'stage5.once'
-local OpenWork = require 'stage5.open_work'
+local Once = require 'stage5_ops.automation.open_work.scripts.once'
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local Queue = require 'lib.queue'
-local RunOrder = require 'stage5.run_order'
+local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Status = require 'lib.status'
-local Steps = require 'stage5.steps'
+local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 local Time = require 'lib.time'
-local Warnings = require 'stage5.warnings'
+local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 local Watches = require 'lib.watches'
-local WorkRecords = require 'stage5.work_records'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 local task, delayed = unpack(KEYS, 8, 9)
 -- The step's createdAt, unresolved, stepRound and stepWakes are given as the caller read them.

@@ -1,7 +1,7 @@
 -- share_values: stores values that many tasks of a workflow get. They are deleted when the workflow leaves Redis, so
 -- nothing is stored if it has left already.
 -- Returns nothing
-local Nesting = require 'stage5.nesting'
+local Nesting = require 'stage5_ops.base.store.scripts.nesting'
 
 local workflow, values = unpack(KEYS, 8, 9)
 local name, env_json, kwargs_json, task_id = unpack(ARGV, 3, 6) -- `task_id` is one of the tasks that get them.

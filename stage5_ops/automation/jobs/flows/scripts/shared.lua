@@ -1,5 +1,5 @@
 -- Gives a task that is added to a workflow the workflow's time of creation, by which the archive finds its tasks.
-local ProjectIndexes = require 'stage5.project_indexes'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Time = require 'lib.time'
 
 local scores = {}

@@ -1,10 +1,10 @@
 -- skip_once_follower: drops a start that the follower's `once` has refused, and notes that in the follower's hash.
 -- Returns OK; SAME: it is no longer due
-local Followers = require 'stage5.followers'
-local LeftOut = require 'stage5.left_out'
+local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
 local Time = require 'lib.time'
 
--- `state` is that of the obstacle (stage5/once.lua). If it is 'running', the refusal has passed the day to that run.
+-- `state` is that of the obstacle (once.lua). If it is 'running', the refusal has passed the day to that run.
 local member, job, skip_json, state = unpack(ARGV, 3, 6)
 local note = { params = ARGV[7], given = ARGV[8], untrusted = ARGV[9], reason = 'unknown' }
 

@@ -1,6 +1,6 @@
 -- write_output: writes a part of the output that an open step copies from an earlier run.
 -- Returns OK; STALE_STATE: the step has changed
-local Steps = require 'stage5.steps'
+local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 
 local task, log = unpack(KEYS, 8, 9)
 local created_at, round, offset, text = unpack(ARGV, 3, 6)

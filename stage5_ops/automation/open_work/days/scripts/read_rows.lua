@@ -1,10 +1,10 @@
 -- read_rows: returns what is stored about the days of some jobs, or schedules without a job. Writes nothing.
 -- Returns JSON, per job: a StoredRow (store.py). Most records stay JSON text, so that Redis need not decode them
-local Gaps = require 'stage5.gaps'
-local LeftOut = require 'stage5.left_out'
-local WorkIds = require 'stage5.work_ids'
-local WorkRecords = require 'stage5.work_records'
-local WorkRules = require 'stage5.work_rules'
+local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
+local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
+local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
+local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
+local WorkRules = require 'stage5_ops.automation.open_work.scripts.work_rules'
 
 -- Records from before `since` (ms) are left out. Each of `jobs` has its `id`, and the ids of its `schedules`.
 local since, jobs = ARGV[3], decoded(ARGV[4])

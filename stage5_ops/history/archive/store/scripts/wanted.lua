@@ -1,7 +1,7 @@
 -- wanted: returns tasks whose results have to come back from the archive, because others wait for them.
 -- It forgets those that nobody waits for any more.
 -- Returns per task {id, 1 if its log has to come back too, how many bytes of logs a held task lacks in all}
-local Inputs = require 'stage5.inputs'
+local Inputs = require 'stage5_ops.history.archive.scripts.inputs'
 local Retention = require 'lib.retention'
 
 local wanted, most = KEYS[8], ARGV[3]

@@ -1,8 +1,8 @@
 -- end_restore: marks a restore as complete, and gives each unfinished rollout a warning. The hold stays.
 -- Returns OK; CONFLICT: another restore has taken over
-local Nesting = require 'stage5.nesting'
+local Nesting = require 'stage5_ops.base.store.scripts.nesting'
 local Status = require 'lib.status'
-local Warnings = require 'stage5.warnings'
+local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 -- `had_leader` is true if a scheduler ever led in the system of the backup.
 local hold, current_epoch = KEYS[8], KEYS[9]

@@ -1,6 +1,6 @@
 -- one_run: checks whether tasks all belong to the same outermost run. It writes nothing.
 -- Returns 1 or 0
-local Nesting = require 'stage5.nesting'
+local Nesting = require 'stage5_ops.base.store.scripts.nesting'
 
 -- The script builds the keys of the tasks, and those of the runs around them.
 local count = #ARGV - 2

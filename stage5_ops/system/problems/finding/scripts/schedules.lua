@@ -1,6 +1,6 @@
 -- schedules: lists the schedules that can't fire, or that skip times or replace runs that don't end. It writes nothing.
 -- Returns per such schedule the fields of a Suspect (store.py)
-local Groups = require 'stage5.groups'
+local Groups = require 'stage5_ops.automation.jobs.flows.scripts.groups'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'

@@ -1,13 +1,13 @@
 -- waiting: lists the tasks that wait for an agent. It writes nothing.
 -- Returns a JSON object: id -> a text that changes with the task. It ends with + if unlisted tasks wait in its line.
-local Cancels = require 'stage5.cancels'
+local Cancels = require 'stage5_ops.automation.descendants.scripts.cancels'
 local Parking = require 'lib.parking'
-local ProjectIndexes = require 'stage5.project_indexes'
-local ProjectLists = require 'stage5.project_lists'
+local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
-local Turns = require 'stage5.turns'
-local Used = require 'stage5.used'
+local Turns = require 'stage5_ops.base.store.scripts.turns'
+local Used = require 'stage5_ops.base.store.scripts.used'
 
 -- It reads at most `most` tasks of each list. The leader sets a task aside for at most `aside_ms`.
 local pending, delayed, unplaceable, unreachable, task_prefix = KEYS[8], KEYS[9], KEYS[10], KEYS[11], KEYS[12]

@@ -1,0 +1,158 @@
+-- Lets a repair start work only if it is still owed, in the script that retries or creates the run
+-- (stage5_ops/automation/repairs). A `ticket` names one item of a repair: the repair's id, a blank, and a
+-- position. A run's `name` is its key without the namespace.
+local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
+local People = require 'stage5_ops.base.store.scripts.people'
+local RunState = require 'lib.run_state'
+local Runs = require 'stage5_ops.automation.jobs.scripts.runs'
+
+local MOST_SEARCHED = 200
+
+-- Returns an item with its `progress`, and the `key` and `field` in which that is stored.
+local function read_item(ticket)
+  local id, position = string.match(ticket, '^(%S+) (%d+)$')
+  local key = space .. 'repair:' .. id
+  local item = decoded(hmget(key, 'item:' .. position))
+  item.options = {}
+  for option in string.gmatch(hmget(key, 'options:' .. position) or '', '%S+') do
+    item.options[option] = true
+  end
+  item.key = key
+  item.field = 'progress:' .. position
+  item.progress = decoded(hmget(key, item.field))
+  return item
+end
+
+local function id_of(name)
+  return string.match(name, '^%l+:(.*)')
+end
+
+local function goes_on(id)
+  return RunState.run_goes_on(space .. 'task:', space .. 'workflow:', id)
+end
+
+-- Returns what people call a run: pay#4, or else its id.
+local function title_of(name)
+  local job, number = hmget(space .. name, 'job', 'jobNumber')
+  return number and job .. '#' .. number or id_of(name)
+end
+
+-- Returns the names of a job's runs that have not ended.
+local function unfinished_runs(job)
+  local names = {}
+  local entries =
+    redis.call('ZRANGEBYLEX', space .. 'works:unfinished', '[' .. job .. ' ', '(' .. job .. '!', 'LIMIT', 0, MOST_SEARCHED)
+  for _, entry in ipairs(entries) do
+    local name = string.match(entry, '%S+$')
+    names[#names + 1] = goes_on(id_of(name)) and name or nil
+  end
+  return names
+end
+
+-- Returns the key of the schedule that starts this work itself, and not through a run that it follows.
+local function own_schedule(item)
+  local key = space .. 'schedule:' .. item.schedule
+  local spec = hmget(key, 'spec')
+  return spec and (decoded(spec).job or item.schedule) == item.job_id and key
+end
+
+local function may_overlap(item)
+  return hmget(space .. 'schedule:' .. item.schedule, 'overlap') == 'allow'
+end
+
+-- Returns the title of a run beside which the item must not start.
+local function run_in_the_way(item)
+  for _, name in ipairs(unfinished_runs(item.job_id)) do
+    local is_step, started = hmget(space .. name, 'workflow', 'startedAt')
+    if started or not is_step then
+      return title_of(name)
+    end
+  end
+  -- The runs that an earlier release has started are only here.
+  local schedule = own_schedule(item)
+  for id in string.gmatch(schedule and hmget(schedule, 'runs') or '', '%S+') do
+    if goes_on(id) then
+      return id
+    end
+  end
+end
+
+-- Returns the code of the reason why an item can't start now (reasons.py), and whom that is about. Nothing if it can.
+local function obstacle(ticket)
+  local item = read_item(ticket)
+  if item.progress.state ~= 'waiting' then
+    return 'taken'
+  end
+  local work = OpenWork.state(item.job_id, item.work_id)
+  if not work.open then
+    return 'settled'
+  elseif Pauses.is_paused(item.job_id) then
+    return 'paused'
+  elseif work.running then
+    return 'busy', title_of(work.running.run)
+  elseif work.superseded and not item.options.chosen then
+    return 'overtaken', title_of(work.superseded.run)
+  elseif work.open.partlyDoneBy then
+    return 'partly-done', work.open.partlyDoneBy
+  elseif work.open.failedAt ~= item.failed_at then
+    return 'failed-again'
+  elseif item.revision > 0 and tonumber(hmget(space .. 'job:' .. item.job_id, 'revision') or 0) ~= item.revision then
+    return 'changed'
+  end
+  for job, id in pairs(item.follower_days) do
+    local of_follower = OpenWork.state(job, id)
+    if of_follower.done then
+      return 'repeats', job .. '#' .. of_follower.done.number
+    elseif of_follower.running then
+      return 'busy', title_of(of_follower.running.run)
+    end
+  end
+  local other = not may_overlap(item) and run_in_the_way(item)
+  if other then
+    return 'busy', other
+  end
+end
+
+-- Uses up the ticket, and lists the run with its schedule, whose next run then waits for it.
+local function on_start(ticket, name)
+  local item = read_item(ticket)
+  name = name or item.run
+  local number = tonumber(hmget(space .. name, 'jobNumber') or 0)
+  redis.call('HSET', item.key, item.field, cjson.encode({ state = 'running', run = name, number = number }))
+  if item.options['no-followers'] then
+    Runs.leave_out_followers_of(space .. name)
+  end
+  local schedule = own_schedule(item)
+  if schedule and not may_overlap(item) then
+    -- Its other runs have ended, so none is left to replace.
+    redis.call('HSET', schedule, 'runs', id_of(name), 'repairing', id_of(name), 'replacing', '')
+  end
+end
+
+-- Called with a new task or workflow: one that takes the place of a failed run, or the first run of its work.
+local function on_create(run, name)
+  local item = read_item(run.repair)
+  on_start(run.repair, name)
+  if item.never_ran then
+    -- Whoever has started the repair can't approve the run, or one of its steps.
+    local lineage = decoded(hmget(run.key, 'lineage'))
+    lineage.askers = People.union(lineage.askers or {}, { (hmget(item.key, 'createdBy')) })
+    redis.call('HSET', run.key, 'lineage', cjson.encode(lineage))
+    return
+  end
+  -- These people can't approve it.
+  redis.call('HSET', run.key, 'scheduledBy', cjson.encode(People.union(People.schedulers_of(run.key) or {}, { by })))
+  -- The failure has started the other followers already.
+  local left = {}
+  for follower in string.gmatch(hmget(run.key, 'followers') or '', '%S+') do
+    local after = decoded(hmget(space .. 'job:' .. follower, 'summary')).after or {}
+    left[#left + 1] = after.when == 'success' and follower or nil
+  end
+  redis.call('HSET', run.key, 'followers', table.concat(left, ' '))
+end
+
+return {
+  read_item = read_item, id_of = id_of, goes_on = goes_on, title_of = title_of, unfinished_runs = unfinished_runs,
+  obstacle = obstacle, on_start = on_start, on_create = on_create,
+}
