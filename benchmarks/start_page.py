@@ -48,7 +48,7 @@ def main(jobs: int, count: int) -> None:
         clock = MovedClock(backend.redis)
         clock.advance(DAY // 2)
         nights = sample.Nights(backend.redis)
-        nights.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 365 * DAY)
+        nights.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 365 * DAY)
         for number in range(jobs):
             nights.nightly(f"report-{number}", params=sample.DAY, schedule={"cron": f"{number % 60} 3 * * *"})
         browser = api.browser()

@@ -5,7 +5,6 @@ import threading
 from contextlib import suppress
 
 from common.clock import Clock, SystemClock
-from common.contracts import Registry
 from common.domain.errors import BadSetting, Outdated, Unavailable
 from common.features.upgrades.store import UPGRADE
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
@@ -23,21 +22,14 @@ ANNOUNCEMENT_TTL = 15.0
 """For how many seconds an announcement counts."""
 
 
-def unannounced_processes(registry: Registry) -> list[str]:
-    """Return the schedulers and task-managers that announce no features, like "manager m1". Raises Unavailable."""
-    groups = {role: registry.members(f"live-{role}s") for role in ROLES}
-    return [f"{role} {name}" for role in ROLES for name, info in sorted(groups[role].items()) if "version" not in info]
-
-
 class FeatureAnnouncer(Service):
-    """Also reports the processes of releases that announce nothing, which only the registry shows."""
+    """Renews the announcement of a scheduler or task-manager, and checks the store's clock with the same call."""
 
     name = "announcer"
 
     def __init__(
         self,
         store: TaskStore,
-        registry: Registry,
         process: str,
         lost: threading.Event,
         clock: Clock | None = None,
@@ -46,13 +38,11 @@ class FeatureAnnouncer(Service):
     ) -> None:
         """`lost` is set if a feature comes into use that this process lacks."""
         self._store = store
-        self._registry = registry
         self._process = process
         self._lost = lost
         self._clock = clock or SystemClock()
         self._clock_watch = ClockWatch(store)
         self._boot_id = boot_id
-        self._logged: list[str] = []
         self.features = set(FEATURES)
         """The features of this process. Add to them before `admit`."""
         self.used: set[str] = set()
@@ -68,7 +58,7 @@ class FeatureAnnouncer(Service):
                 if not hold.complete:
                     raise BadSetting(f"data is missing in Redis: {hold.reason}")
                 log.warning("%s", hold.reason)
-            used = self._store.announce(self._process, self.features, None, ANNOUNCEMENT_TTL, boot_id=self._boot_id)
+            used = self._store.announce(self._process, self.features, ANNOUNCEMENT_TTL, boot_id=self._boot_id)
             if missing := used - self.features:
                 self.close()
                 if missing <= STAGE_5_FEATURES:
@@ -82,22 +72,15 @@ class FeatureAnnouncer(Service):
                 )
 
     def step(self) -> float:
-        try:
-            unannounced = unannounced_processes(self._registry)
-        except Unavailable:
-            unannounced = None
         sent_at = self._clock.monotonic()
         used, reading = self._store.announce_and_watch_clock(
-            self._process, self.features, unannounced, ANNOUNCEMENT_TTL, boot_id=self._boot_id
+            self._process, self.features, ANNOUNCEMENT_TTL, boot_id=self._boot_id
         )
         self.used.update(used)
         if used - self.features:
             self._lost.set()
-        if used and unannounced and unannounced != self._logged:
-            log.error("too old for the features in use; stop or upgrade: %s", ", ".join(unannounced))
-        self._logged = unannounced if used and unannounced else []
         return 0 if self._clock_watch.handle_reading(reading, sent_at, self._clock.monotonic()) else ANNOUNCE_INTERVAL
 
     def close(self) -> None:
         with suppress(Unavailable):
-            self._store.announce(self._process, self.features, None, 0)
+            self._store.announce(self._process, self.features, 0)

@@ -35,7 +35,6 @@ class RegisteredProcess:
         if role in ROLES:
             self._announcer = FeatureAnnouncer(
                 resources.store(),
-                resources.registry,
                 f"{role} {resources.member}",
                 self.lost,
                 resources.clock,

@@ -2,8 +2,6 @@
 
 from contextlib import closing
 
-import pytest
-
 from common.clock import SystemClock
 from common.registries.redis_lease import RedisLeaseRegistry
 from common.store.keys import Keys
@@ -14,15 +12,10 @@ from dts_tools.testing.stage import StageFactory
 from tests.support.patience import SETTINGS
 
 
-@pytest.mark.parametrize(
-    "stored",
-    [{"leader:epoch": 9 * 10**15}, {"leader:epoch": "9" * 19, "leader:epoch:current": 9 * 10**15}],
-    ids=["without features", "with features"],
-)
-def test_log_and_doctor_print_a_cure_that_works(dts_stage: StageFactory, stored: dict[str, int | str]) -> None:
+def test_log_and_doctor_print_a_cure_that_works(dts_stage: StageFactory) -> None:
     stage = dts_stage(2, agents=1, schedulers=1, settings=SETTINGS)
     stage.stop("scheduler-1")
-    stage.redis.mset(stored)
+    stage.redis.set("leader:epoch", 9 * 10**15)
     task = stage.submit("true")
 
     stage.start("scheduler-1")

@@ -103,7 +103,7 @@ def test_work_goes_on_by_itself_after_zookeeper_has_lost_its_data(
     zookeeper.stop()
     until(lambda: client.leader() and client.store.epoch_conflict(1000), WITHIN, what="a large epoch")
     task = client.running(f"until [ -e {tmp_path}/go ]; do sleep 0.2; done")
-    client.store.announce("scheduler elsewhere", [], None, 600)
+    client.store.announce("scheduler elsewhere", [], 600)
 
     client.cluster.fault("kill", "zookeeper")
     client.cluster.start("zookeeper", fresh=True)
@@ -113,7 +113,7 @@ def test_work_goes_on_by_itself_after_zookeeper_has_lost_its_data(
     with closing(ZooKeeperRegistry(client.cluster.environment["DTS_ZOOKEEPER"], 60, SystemClock())) as registry:
         until(lambda: "stop the schedulers that have" in next(role_checks(client.store, registry)).advice, WITHIN)
     # That scheduler is killed, and its announcement expires.
-    client.store.announce("scheduler elsewhere", [], None, 0.001)
+    client.store.announce("scheduler elsewhere", [], 0.001)
     client.succeeded(client.submit(*["true"] * 4))
     (tmp_path / "go").touch()
     (ended,) = client.succeeded([task.task_id])

@@ -34,24 +34,16 @@ class AgentReader(BaseReader):
 
     def led(self) -> bool:
         """Return whether a scheduler has ever led in this store. Schedulers exist from stage 2 on."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            for key in (self.keys.epoch, self.keys.current_epoch, self.keys.restore_hold):
-                pipe.exists(key)
-            fenced, current, held = pipe.execute()
-        # A hold also sets `leader:epoch`, so during a hold only `leader:epoch:current` proves that a scheduler has led.
-        return bool(current if held else fenced)
+        with redis_errors():
+            return bool(self._redis.exists(self.keys.epoch))
 
     def epoch_conflict(self, epoch: int) -> EpochConflict | None:
         """Return the conflict if the store refuses the current leader, which has this epoch."""
-        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
-            pipe.get(self.keys.epoch)
-            pipe.get(self.keys.current_epoch)
-            stored, moved = pipe.execute()
-        # See `fenced` in scripts/lib/leader.lua.
-        key, newest = (self.keys.current_epoch, moved) if stored == "9" * 19 else (self.keys.epoch, stored)
-        if not str(newest).isdecimal() or int(str(newest)) <= epoch:
+        with redis_errors():
+            newest = str(self._redis.get(self.keys.epoch))
+        if not newest.isdecimal() or int(newest) <= epoch:
             return None
-        return EpochConflict(epoch, int(str(newest)), key)
+        return EpochConflict(epoch, int(newest), self.keys.epoch)
 
     def hold(self) -> Hold | None:
         """Return the hold that keeps a restored system from starting tasks; None if the system is not on hold."""

@@ -30,6 +30,6 @@ class EpochConflict:
         if in_zookeeper and self.zookeeper_can_continue:
             return (
                 "the leader corrects this once all running schedulers are in its ZooKeeper. If it lasts for a minute, "
-                "stop the schedulers that have another DTS_ZOOKEEPER, can't reach it, or have an older version"
+                "stop the schedulers that have another DTS_ZOOKEEPER, or can't reach it"
             )
         return f"stop all schedulers that use another registry, then run: dts redis SET {self.key} 0"

@@ -1,1 +1,1 @@
-"""Lets processes of different versions work together."""
+"""Keeps work away from processes whose stage or release can't handle it."""

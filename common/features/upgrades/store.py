@@ -5,45 +5,23 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 
-from common.domain.errors import Rejected, Unavailable
+from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.features.upgrades.versions import (
-    CLEAN_UP_UNDOES,
-    DEFAULT,
-    FEATURES,
-    JOINED_AGENTS,
-    LISTS,
-    PAUSES,
-    PROJECTS,
-    RELEASES,
-    RERUNS,
-    STAGE_5_FEATURES,
-    STEPS,
-    TASKS_IN_LINE,
-)
+from common.features.upgrades.versions import JOINED_AGENTS, PAUSES, PROJECTS, STAGE_5_FEATURES, STEPS
+from common.process.release import release
 from common.store.base import milliseconds
 from common.store.clock import ClockOperations, ClockReading
 from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
-_NAMES = {
-    STEPS: "a step with params, onlyIf, forEach, atOnce, stopAfter, requireAll or a list in onEach",
-    RELEASES: "a field of version 0.11.0, like allowFailure, a list in atOnce, or onEach with `job` or `reached`,",
-    DEFAULT: "the `default` of a reference",
-    LISTS: "a list of steps as an argument",
-    RERUNS: "running again from a step",
-    TASKS_IN_LINE: "`oneAtATime` beside `task`",
-    CLEAN_UP_UNDOES: "`undoes` beside `when: always`",
-}
-_REGISTRY_DOWN = (
-    "this is the first use of a feature, and the registry can't show now whether all servers have it; try again"
-)
+_STEP_FIELDS = "a step with params, onlyIf, allowFailure, forEach, atOnce, stopAfter, requireAll or a list in onEach"
+_NOT_FIELDS = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project", PAUSES: "a pause of jobs"}
 _marking = ContextVar("marking", default=True)
 
 
 @contextmanager
 def only_checking() -> Iterator[None]:
-    """For dry runs: in this block, `require` marks nothing as used, so older processes can still start."""
+    """For dry runs: in this block, `require` marks nothing as used, so processes that lack it can still start."""
     before = _marking.set(False)
     try:
         yield
@@ -62,29 +40,23 @@ class Features(ClockOperations):
     Once a feature has been used, processes that lack it can't start.
     """
 
-    def announce(
-        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot_id: str = ""
-    ) -> set[str]:
-        """Store the features of a process for the next `seconds`. Returns the features that are in use.
-
-        `silent` names the running processes that announce nothing, like those of 0.2.0. It is None if the caller does
-        not know them.
-        """
-        args = _announcement(features, silent, seconds, boot_id)
+    def announce(self, process: str, features: Iterable[str], seconds: float, *, boot_id: str = "") -> set[str]:
+        """Store the release and features of a process for the next `seconds`. Returns the features that are in use."""
+        args = _announcement(features, seconds, boot_id)
         return set(self._scripts.call("announce", process, self._feature_keys(), args))
 
     def announce_and_watch_clock(
-        self, process: str, features: Iterable[str], silent: Sequence[str] | None, seconds: float, *, boot_id: str = ""
+        self, process: str, features: Iterable[str], seconds: float, *, boot_id: str = ""
     ) -> tuple[set[str], ClockReading]:
         """Like `announce`, but also check the store's clock for jumps, so that an idle system needs no extra call."""
-        args = [*_announcement(features, silent, seconds, boot_id), "1"]
+        args = [*_announcement(features, seconds, boot_id), "1"]
         now, chores, *used = self._scripts.call("announce", process, self._feature_keys(), args)
         return set(used), ClockReading(int(now) / 1000, bool(chores))
 
     def require(self, features: Iterable[str], refusal: type[Rejected]) -> None:
         """Mark features as used. Call this before storing anything that needs them.
 
-        Raises `refusal` if a process lacks one of the features, and Unavailable while the registry is down.
+        Raises `refusal` if a process lacks one of the features, and Unavailable.
         """
         wanted = list(features)
         # This is never cached, because a restore or a failover can bring back a store without a mark.
@@ -97,14 +69,10 @@ class Features(ClockOperations):
             answer, *lacking = self._scripts.call("enable", "", self._feature_keys(), args)
             if Answer(answer).done:
                 continue
-            if answer == Answer.STALE_STATE and _marking.get():
-                raise Unavailable(_REGISTRY_DOWN)
             if of_stage_5:
                 raise refusal(_needs_stage_5(feature, lacking))
-            needs = f"{FEATURES[feature]} can only be used when all schedulers and task-managers are upgraded"
-            if answer == Answer.CONFLICT:
-                raise refusal(f"{needs}; too old: {', '.join(sorted(set(lacking)))}. {UPGRADE}")
-            raise refusal(f"{needs}, and no upgraded one is running. Start one, then try again. {UPGRADE}")
+            needs = f"the field `{feature}` can only be used when all schedulers and task-managers are upgraded"
+            raise refusal(f"{needs}; too old: {', '.join(sorted(lacking))}. {UPGRADE}")
 
     def used_features(self) -> set[str]:
         """Return the features that are in use."""
@@ -126,11 +94,11 @@ class Features(ClockOperations):
         return {process.removeprefix("scheduler ") for process in running if process.startswith("scheduler ")}
 
     def _feature_keys(self) -> list[str]:
-        return [self.keys.announced_features, self.keys.used_features, self.keys.epoch]
+        return [self.keys.announced_features, self.keys.used_features]
 
 
-def _announcement(features: Iterable[str], silent: Sequence[str] | None, seconds: float, boot_id: str) -> list[str]:
-    announced = {"features": ",".join(features), "boot": boot_id, **({} if silent is None else {"silent": silent})}
+def _announcement(features: Iterable[str], seconds: float, boot_id: str) -> list[str]:
+    announced = {"features": ",".join(features), "boot": boot_id, "version": release()}
     return [str(milliseconds(seconds)), json.dumps(announced)]
 
 
@@ -148,11 +116,12 @@ def _expiry_of(announcement: str | bytes) -> float:
 
 
 def _needs_stage_5(feature: str, lacking: Sequence[str]) -> str:
-    no_field = {JOINED_AGENTS: "an agent that joins", PROJECTS: "a project", PAUSES: "a pause of jobs"}.get(feature)
-    what = no_field or _NAMES.get(feature, f"`{feature.replace(':', ': ')}`")
+    no_field = _NOT_FIELDS.get(feature)
+    field = _STEP_FIELDS if feature == STEPS else f"`{feature.replace(':', ': ')}`"
+    what = no_field or field
     needs = f"{what} needs stage 5 (`dts server` or `dts up 5`)"
     if lacking:
-        why = f"these are of an earlier stage or release: {', '.join(sorted(set(lacking)))}. Replace them"
+        why = f"these are of an earlier stage or release: {', '.join(sorted(lacking))}. Replace them"
     else:
         why = "no scheduler or task-manager of it is running. Start one"
     return f"{needs}, but {why}{'' if no_field else ', or leave the field out'}. {UPGRADE}"

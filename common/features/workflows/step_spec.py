@@ -15,16 +15,7 @@ from common.features.stage5.flows.steps import JobOnEach, KeptRevision, ReusedRu
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.jobs.parameter_values import as_text
-from common.features.upgrades.versions import (
-    CLEAN_UP_UNDOES,
-    DEFAULT,
-    LISTS,
-    RELEASES,
-    RERUNS,
-    STEPS,
-    UNDOES,
-    HasOwnFields,
-)
+from common.features.upgrades.versions import STEPS, UNDOES, HasOwnFields
 from common.features.workflows.rollouts import AtOnce, Reached, check_at_once
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import MAX_PARAMS, argument_of, is_element
@@ -321,23 +312,14 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         return self
 
     def own_features(self) -> Iterator[str]:
-        if self.reused_run:
-            yield from (STEPS, RERUNS)
         job_on_each = self.on_each and (self.job or self.job_on_each)
         values = self.params and (not self.job or any(to.task for to in self.param_references.values()))
         rollout = self.at_once or self.stop_after or self.require_all or not isinstance(self.on_each, bool)
-        if values or job_on_each or rollout or self.only_if is not None or self.for_each is not None:
+        conditional = self.only_if is not None or self.allow_failure
+        if values or job_on_each or rollout or conditional or self.for_each is not None or self.reused_run:
             yield STEPS
-            if len(self.params) > 100 or any(map(is_element, self.params)):
-                yield LISTS
-            if job_on_each or self.reached or isinstance(self.at_once, str | list):
-                yield RELEASES
-            if any(reference.has_default for reference in self.references.values()):
-                yield DEFAULT
-        if self.allow_failure or getattr(self.only_if, "not_equals", None) is not None:
-            yield RELEASES
         if self.undoes:
-            yield from (UNDOES, CLEAN_UP_UNDOES) if self.when == "always" else (UNDOES,)
+            yield UNDOES
 
 
 STEP_FIELDS = frozenset(WorkflowTaskSpec.model_fields.keys() - TaskSpec.model_fields.keys())

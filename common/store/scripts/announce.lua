@@ -2,12 +2,11 @@
 -- Returns the features that are in use. With `watches_clock`, two values come before them: the time (ms), and 1 if
 --         clock_chores has something to do, else 0
 local Clock = require 'lib.clock'
-local Leader = require 'lib.leader'
 local Time = require 'lib.time'
 local Tools = require 'lib.tools'
 
 -- `announcement` is JSON (see Features.announce). `watches_clock` is optional.
-local processes, used_features, newest_epoch = KEYS[8], KEYS[9], KEYS[10]
+local processes, used_features = KEYS[8], KEYS[9]
 local ttl_ms, announcement, watches_clock = ARGV[3], ARGV[4], ARGV[5]
 
 -- An expired announcement still shows that a process which can't reach Redis is ours (common/startup/neighbours.py).
@@ -26,10 +25,6 @@ else
   redis.call('HSET', processes, by, string.format('{"expires":%d,', Time.now + ttl_ms) .. string.sub(announcement, 2))
 end
 local used = redis.call('SMEMBERS', used_features)
-if #used > 0 then
-  -- Again, in case an operator has deleted the epoch.
-  Leader.fence_silent_leaders(newest_epoch)
-end
 if watches_clock then
   local waits, back = Clock.note_clock(true)
   return { Time.now_text, (back or not waits and Clock.due_deletions(1)[1]) and 1 or 0, unpack(used) }

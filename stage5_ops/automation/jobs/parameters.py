@@ -161,11 +161,6 @@ class Parameter(BaseModel):
         return self.default is None and not self.optional
 
     @property
-    def needs_0_7(self) -> bool:
-        """Whether it has a type or an option that version 0.5.0 can't read, besides `allowEmpty`."""
-        return self.type in ("number", "agent", "list") or bool(self.title or self.optional or self.multiline)
-
-    @property
     def may_be_empty(self) -> bool:
         if self.optional:
             return True

@@ -94,7 +94,7 @@ class Restore:
 
     def write(self) -> None:
         """Delete what an interrupted restore has left, and write the archive and all keys."""
-        kept = [self._keys.restore_hold, self._keys.epoch]
+        kept = [self._keys.restore_hold]
         if self._archive and self._target.interrupted_archive():
             self._archive.clear()
         if self._archive_id:

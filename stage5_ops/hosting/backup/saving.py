@@ -125,13 +125,12 @@ def _export(
 ) -> tuple[Manifest, int]:
     """Write the keys of dts. Returns their manifest, and the number of foreign keys."""
     keys, selection = store.keys, KeySelection(store.keys)
-    total, tasks, schedules, workflows, held, restoring, fenced, current, archive_id, left, projects = reader.ask(
+    total, tasks, schedules, workflows, restoring, led, archive_id, left, projects = reader.ask(
         [
             ("DBSIZE",),
             *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all_tasks, keys.schedules, keys.workflows)),
-            ("EXISTS", keys.restore_hold),
             ("HEXISTS", keys.restore_hold, "restoring"),
-            *(("EXISTS", key) for key in (keys.epoch, keys.current_epoch)),
+            ("EXISTS", keys.epoch),
             ("GET", ArchiveKeys(keys).id),
             ("HVALS", ArchiveKeys(keys).counts),
             ("SISMEMBER", keys.used_features, PROJECTS),
@@ -157,7 +156,7 @@ def _export(
         raise BackupError(
             f"this Redis has no data of dts in the namespace {keys.namespace!r}. Check DTS_NAMESPACE and DTS_REDIS_URL"
         )
-    led = bool(current if held else fenced)
     counts = written, tasks + sum(map(int, left)), schedules, workflows
     archive_id = (archive_id or b"").decode()
-    return Manifest(created_at, release(), keys.namespace, led, *counts, archive_id, projects=bool(projects)), foreign
+    manifest = Manifest(created_at, release(), keys.namespace, bool(led), *counts, archive_id, projects=bool(projects))
+    return manifest, foreign

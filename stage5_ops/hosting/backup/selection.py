@@ -29,7 +29,7 @@ class KeySelection:
         self.pattern = self._space.pattern
         self._logins = (LoginKeys(keys).prefix, TokenKeys(keys).links)
         self._transient = {
-            *(keys.epoch, keys.current_epoch, keys.announced_features, keys.heartbeats, keys.restore_hold, keys.clock),
+            *(keys.epoch, keys.announced_features, keys.heartbeats, keys.restore_hold, keys.clock),
             *(
                 keys.pending_wakeup,
                 keys.needs_wakeup,

@@ -22,7 +22,7 @@ _END_TERM = """
 if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
 """
 _PROPOSE_BROKERS = """
--- KEYS  1 server:brokers  2 leader:epoch  3 leader:epoch:current  4 restore:holds
+-- KEYS  1 server:brokers  2 leader:epoch  3 restore:holds
 -- ARGV  1 this server  2 its brokers  3 the hold to record, then all servers
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])
 redis.call('HSETNX', KEYS[1], '*', ARGV[2])
@@ -33,8 +33,8 @@ for i = 4, #ARGV do
 end
 if #answer > 1 then return answer end
 -- All servers wait, so none leads. The epochs of ZooKeeper are lower than those of Redis, and would be fenced for ever.
-redis.call('SET', KEYS[redis.call('GET', KEYS[2]) == '9999999999999999999' and 3 or 2], 0, 'XX')
-redis.call('RPUSH', KEYS[4], ARGV[3])
+redis.call('SET', KEYS[2], 0, 'XX')
+redis.call('RPUSH', KEYS[3], ARGV[3])
 redis.call('HSET', KEYS[1], '*', ARGV[2])
 return { ARGV[2] }
 """
@@ -102,7 +102,7 @@ class ServerStore:
 
         Returns the brokers that are in use, and the servers for which this one must wait.
         """
-        keys = [self._own.brokers, self._keys.epoch, self._keys.current_epoch, self._keys.past_holds]
+        keys = [self._own.brokers, self._keys.epoch, self._keys.past_holds]
         with redis_errors():
             # `dts doctor --history` lets epochs start again with each hold, so a switch counts as one without length.
             seconds, micros = self._redis.time()

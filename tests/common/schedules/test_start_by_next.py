@@ -19,7 +19,7 @@ FRIDAY = PendingRun.parse("20270305T090000Z")
 
 def imports(harness: ScheduleHarness, *lacking: str) -> list[str]:
     """Import one line into a system that lacks these features. Returns what was done."""
-    harness.store.announce("scheduler s1", STAGE_5_FEATURES.difference(lacking), [], 10**6)
+    harness.store.announce("scheduler s1", STAGE_5_FEATURES.difference(lacking), 10**6)
     lines = parse_crontab("0 * * * * /opt/job", "UTC", system=False)
     steps = plan_import(lines, all_schedules(harness.service), ImportOptions(new_wait=True)).steps
     put_lines(harness.service, steps, Report(lambda _: None))

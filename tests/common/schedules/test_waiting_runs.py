@@ -11,7 +11,7 @@ from tests.common.schedules.conftest import ScheduleHarness
 def test_a_run_is_replaced_only_when_it_has_certainly_ended(harness: ScheduleHarness) -> None:
     store, first = harness.store, "job.20270301T100000Z"
     harness.at("09:30")
-    store.announce("scheduler s1", STAGE_5_FIELDS, [], 60)
+    store.announce("scheduler s1", STAGE_5_FIELDS, 60)
     harness.put(overlap="replace", task={"content": "true", "onAgentLost": "wait", "timeout": "80m"})
     harness.all_due("10:00")
     assert Leases(harness.redis, store.keys).take("db1", "b", 30, {"grace": 5})

@@ -22,7 +22,7 @@ SENT_BY_OLD_CLIENTS = [
 
 @pytest.fixture(autouse=True)
 def _scheduler(backend: ApiBackend) -> None:
-    backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+    backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**8)
 
 
 @pytest.mark.parametrize(

@@ -147,7 +147,7 @@ def test_a_child_may_use_the_secrets_that_it_inherits() -> None:
 
 def test_earlier_stages_refuse_a_call(redis: Redis) -> None:
     store = TaskStore(redis)
-    store.announce("scheduler of stage 4", FEATURES, [], 600)
+    store.announce("scheduler of stage 4", FEATURES, 600)
     with pytest.raises(InvalidTask, match="`http` needs stage 5"):
         admit(store, Submission.of(http={"url": "http://a"}))
 

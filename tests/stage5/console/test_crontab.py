@@ -25,7 +25,7 @@ PATH=$PATH:/opt
 
 @pytest.fixture(autouse=True)
 def _scheduler(backend: ConsoleBackend) -> None:
-    backend.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    backend.store.announce("scheduler s1", STAGE_5_FEATURES, 600)
 
 
 def preview(browser: Browser, **fields: str) -> PageResponse:

@@ -17,7 +17,7 @@ DAILY = {"cron": "30 2 * * *", "params": {"day": "yesterday"}}
 
 @pytest.fixture(autouse=True)
 def schedules(backend: ConsoleBackend) -> None:
-    backend.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    backend.store.announce("scheduler s1", STAGE_5_FEATURES, 600)
     StoreJobs.on(backend.service).put_job("report", Job.of(REPORT | {"schedule": DAILY}), "ann")
     backend.service.put_schedule("sales", Schedule.of(DAILY | {"job": "report"}), "ann")
 

@@ -64,7 +64,7 @@ def test_a_refused_token_is_explained(guarded: ConsoleApp) -> None:
 
 @pytest.mark.usefixtures("midday")
 def test_the_trouble_of_a_schedule_is_explained(browser: Browser, backend: ConsoleBackend) -> None:
-    backend.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    backend.store.announce("scheduler s1", STAGE_5_FEATURES, 600)
     jobs = StoreJobs.on(backend.service)
     jobs.put_job("step", Job.of({"task": {"content": "x"}}), "tester")
     nightly = {"workflow": {"tasks": {"a": {"job": "step"}}}, "schedule": {"cron": "@daily"}}

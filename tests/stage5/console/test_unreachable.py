@@ -13,7 +13,7 @@ pytestmark = pytest.mark.long
 
 
 def cut_off(backend: ConsoleBackend) -> None:
-    backend.store.announce("manager m1", STAGE_5_FIELDS, [], 60)
+    backend.store.announce("manager m1", STAGE_5_FIELDS, 60)
     backend.agent()
     backend.run(backend.submit("backup", on_agent_lost="wait"))
     store = backend.store

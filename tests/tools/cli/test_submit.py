@@ -60,7 +60,7 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
 
 def test_rates_reach_the_task_and_one_above_the_ceiling_gets_a_warning(dts: Dts) -> None:
     for process in ("scheduler s1", "manager m1"):
-        dts.place.store.announce(process, {*FEATURES, *STAGE_5_FEATURES}, [], 600)
+        dts.place.store.announce(process, {*FEATURES, *STAGE_5_FEATURES}, 600)
     result = dts("submit", "--rate", "bank=999/m", "--rate", "mail=999/s", "date")
     assert only_task(dts).spec.rates == {"bank": "999/m", "mail": "999/s"}
     assert "warning: rates.mail" in result.stderr

@@ -1,20 +1,17 @@
 """Puts values into the task of a step: into its environment and keyword arguments, never into a script."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.task import Submission
-from common.features.admission.admit import admit
-from common.features.admission.work import Way
 from common.features.stage5.flows.references import BadValue
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.trust import SHARED
 from common.features.upgrades.versions import ENCODED
 from common.store.codec import encode_submission
-from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.errors import InvalidParams
@@ -28,14 +25,6 @@ BOUND = ("content", "env", "kwargs", "labels", "jobParams")
 """The fields of a task's hash that the parameters of a named job can change."""
 
 
-def admit_bound(store: TaskStore, tasks: Sequence[Submission]) -> None:
-    """Admit tasks that have got their values. Raises Rejected and Unavailable."""
-    # Nobody knew at submission that a result would have marks. An older scheduler would choose any agent.
-    if any(task.encoded for task in tasks):
-        store.require([ENCODED], InvalidWorkflow)
-    admit(store, tasks, Way.TIME)
-
-
 def fields_of(task: Submission) -> dict[str, str]:
     """Return the hash of a new task."""
     flat = encode_submission(task)
@@ -46,7 +35,7 @@ class Bound(NamedTuple):
     """A step's task with its parameters."""
 
     task: Submission
-    """For `admit_bound`."""
+    """For the admission."""
     changes: dict[str, str]
     """The fields of its hash that differ from those of the step."""
 

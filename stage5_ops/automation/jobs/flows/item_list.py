@@ -10,6 +10,8 @@ from typing import Any, NamedTuple
 
 from common.domain.errors import InvalidWorkflow, Rejected
 from common.domain.task import Submission
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
 from common.features.stage5.flows.budget import check_budget, with_reserve
 from common.features.stage5.flows.references import ITEM, BadValue, Reference, reference_in
 from common.features.stage5.flows.steps import JOB, StepPlan
@@ -21,7 +23,7 @@ from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from common.transports.redis.fields import names_of
-from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound, fields_of
+from stage5_ops.automation.jobs.flows.binding import Binder, fields_of
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait
 from stage5_ops.automation.jobs.flows.usage import references_of
@@ -117,7 +119,7 @@ class ItemList:
             size += batch[-1].size
             if size >= BATCH_SIZE:
                 break
-        admit_bound(self._store, [item.task for item in batch])
+        admit(self._store, [item.task for item in batch], Way.TIME)
         return batch
 
     def _check_budget(self) -> None:

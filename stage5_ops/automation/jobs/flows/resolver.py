@@ -8,6 +8,8 @@ from common.clock import Clock, SystemClock
 from common.domain.errors import AlreadyDone, Rejected, Unavailable
 from common.domain.result import Reason
 from common.domain.status import Status
+from common.features.admission.admit import admit
+from common.features.admission.work import Way
 from common.features.stage5.flows.phases import OPEN
 from common.features.stage5.flows.references import BadValue, Reference, reference_in
 from common.features.stage5.flows.steps import FOR_EACH
@@ -18,7 +20,7 @@ from common.store.wakeup import WakeupSignal
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.beginning import begin_run
-from stage5_ops.automation.jobs.flows.binding import Binder, admit_bound
+from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.done_work import DoneWork
 from stage5_ops.automation.jobs.flows.item_list import ItemList
 from stage5_ops.automation.jobs.flows.sharing import Sharing
@@ -126,7 +128,7 @@ class StepResolver(Service):
         # The run of a named job has its constants already, with `today` as a date.
         shared, names = ({}, list(_late(step))) if step.plan.named else values.share(step)
         task, changes = Binder(step, shared).bind(values.params(step, names))
-        admit_bound(self._store, [task])
+        admit(self._store, [task], Way.TIME)
         return Resolved(changes)
 
 

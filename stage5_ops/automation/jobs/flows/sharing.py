@@ -10,7 +10,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
 from typing import Any, TypeVar
 
-from common.domain.errors import InvalidWorkflow
 from common.domain.ids import name_of
 from common.domain.task_limits import CALL
 from common.features.stage5.fields import PARAM_FILES
@@ -120,11 +119,6 @@ class Sharing:
         largest = max(SMALL, ALL_COPIES // count)
         kept, texts = zip(*(_split(fields.get(part, "{}"), largest) for part in PARTS), strict=True)
         if set(texts) == {"{}"}:
-            return {}
-        try:
-            self._store.require([SHARED], InvalidWorkflow)
-        except InvalidWorkflow:
-            # An older task-manager would give the placeholders to agents.
             return {}
         data = "".join(texts).encode()
         name = name or hashlib.sha256(data).hexdigest()[:32]

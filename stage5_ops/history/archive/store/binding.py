@@ -91,15 +91,15 @@ def check_whole(redis: Redis, keys: Keys, archive: "Archive") -> None:
 
 def keep_others_out(redis: Redis, keys: Keys) -> None:
     """Use the feature ARCHIVE, so that no process without it starts. Raises Unready while such a process runs."""
-    used = [keys.announced_features, keys.used_features, keys.epoch]
+    used = [keys.announced_features, keys.used_features]
     answer, *lacking = Scripts(redis, keys).call("enable", "", used, [ARCHIVE, 1])
     if lacking:
         raise Unready(
-            f"these processes are too old, or lack DTS_ARCHIVE_URL: {', '.join(sorted(set(lacking)))}. "
+            f"these processes are of an earlier stage, or lack DTS_ARCHIVE_URL: {', '.join(sorted(lacking))}. "
             f"Archiving begins when they are replaced. {UPGRADE}"
         )
     if not Answer(answer).done:
-        raise Unready("the registry has not yet shown which schedulers and task-managers run")
+        raise Unready("no scheduler or task-manager has announced its features yet")
 
 
 def let_needed_logs_leave(store: TaskStore) -> bool:

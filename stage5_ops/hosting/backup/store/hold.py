@@ -16,16 +16,15 @@ class HoldControl:
 
     def begin_restore(self, restore_id: str, backup_at: str) -> Answer:
         """Put the store on hold, as incomplete. CONFLICT if it has a complete restore."""
-        keys = [self._keys.restore_hold, self._keys.epoch]
+        keys = [self._keys.restore_hold]
         return Answer(self._scripts.call("begin_restore", BY, keys, [restore_id, backup_at]))
 
     def end_restore(self, restore_id: str, *, led: bool) -> Answer:
         """Mark the restore as complete. CONFLICT if another one has taken over."""
-        keys = [self._keys.restore_hold, self._keys.current_epoch]
+        keys = [self._keys.restore_hold, self._keys.epoch]
         return Answer(self._scripts.call("end_restore", BY, keys, [restore_id, int(led)]))
 
     def resume(self) -> Answer:
         """End the hold. SAME if there is none; STALE_STATE if the restore has not finished."""
-        keys = self._keys
-        used = [keys.restore_hold, keys.past_holds, keys.epoch, keys.current_epoch, keys.used_features]
-        return Answer(self._scripts.call("resume", BY, used, []))
+        keys = [self._keys.restore_hold, self._keys.past_holds]
+        return Answer(self._scripts.call("resume", BY, keys, []))

@@ -94,7 +94,7 @@ def test_groups_that_the_id_token_lacks_come_from_userinfo_of_the_same_subject(t
 
 @pytest.mark.long
 def test_a_person_who_is_a_runner_starts_only_their_jobs_under_their_name(team: Team) -> None:
-    team.backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    team.backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
     for job_id in ("report", "deploy"):
         StoreJobs.on(team.backend.service).put_job(job_id, Job.of({"task": {"content": "true"}}), "api-1/admin")
     team.provider.add("张伟", "sales")

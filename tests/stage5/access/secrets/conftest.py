@@ -38,7 +38,7 @@ def add_keyring(store: Any, keys: Path | None, name: str = "m1") -> Keyring:
     """Make a store that of a task-manager of stage 5."""
     keyring = Keyring(store, keys, name)
     store.secret_gate = TokenGate(store, keyring)
-    store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
     keyring.step()
     return keyring
 

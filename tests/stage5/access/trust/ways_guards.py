@@ -97,7 +97,7 @@ class Guards:
         return "asks"
 
     def features(self) -> str:
-        self.site.store.announce("scheduler s0", {*STAGE_5_FEATURES, *FEATURES} - {LATE_AFTER}, [], 10**6)
+        self.site.store.announce("scheduler s0", {*STAGE_5_FEATURES, *FEATURES} - {LATE_AFTER}, 10**6)
         try:
             _, enter = self._prepare(lateAfter=3600)
         except Refused as error:

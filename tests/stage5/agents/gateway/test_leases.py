@@ -112,7 +112,7 @@ def test_a_server_with_a_shorter_setting_does_not_shorten_a_lease(rig: Rig) -> N
 def test_no_lease_is_given_while_a_scheduler_of_an_older_version_runs(rig: Rig) -> None:
     agent = rig.agent("db1", leased=False)
     rig.redis.delete(rig.store.keys.used_features)
-    rig.store.announce("scheduler old", [], [], 60)
+    rig.store.announce("scheduler old", [], 60)
     with pytest.raises(Unavailable, match="scheduler old"):
         agent.ask("lease", info=INFO)
 
@@ -217,6 +217,6 @@ def test_an_overloaded_server_gives_a_large_fleet_longer_leases(rig: Rig) -> Non
     assert agent.ask("renew")["seconds"] > 60, "a lease never ends earlier than the agent was told"
     rig.redis.pexpire(rig.store.keys.agent("db1"), 20_000)
     assert agent.ask("renew")["seconds"] == 30
-    rig.store.announce("manager old", [], [], 600)
+    rig.store.announce("manager old", [], 600)
     rig.service.report_overload()
     assert agent.ask("renew")["seconds"] == 30, "an older task-manager could shorten a long lease"

@@ -27,7 +27,7 @@ THERE = {"labels": {"dts.agent": "build1"}}
 
 
 def put(teams: Teams, name: str, steps: dict[str, Any], **fields: Any) -> None:
-    teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+    teams.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**8)
     JobStore(teams.store).put(name, Job.of({"workflow": workflow(steps), **fields}), Writer("test", admin=True))
 
 

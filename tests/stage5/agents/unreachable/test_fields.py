@@ -45,17 +45,17 @@ def test_they_are_refused_until_only_stage_5_runs(outage: Outage, way: str, task
     store, service = outage.store, StoreService(outage.store, outage.ids)
     with pytest.raises(Rejected, match=r"needs stage 5 .* no scheduler or task-manager of it is running"):
         WAYS[way](service, task)
-    store.announce("scheduler s1", [*FEATURES, *STAGE_5_FIELDS], [], 60)
-    store.announce("manager m1", FEATURES, [], 60)
+    store.announce("scheduler s1", [*FEATURES, *STAGE_5_FIELDS], 60)
+    store.announce("manager m1", FEATURES, 60)
     with pytest.raises(Rejected, match="of an earlier stage or release: manager m1"):
         WAYS[way](service, task)
     assert not outage.redis.exists(outage.keys.all_tasks, outage.keys.schedules)
 
-    store.announce("manager m1", FEATURES, [], 0)
+    store.announce("manager m1", FEATURES, 0)
     WAYS[way](service, task)
     assert outage.redis.exists(outage.keys.all_tasks, outage.keys.schedules)
     with pytest.raises(Outdated, match="only stage 5 has"):
-        FeatureAnnouncer(store, outage.registry, "manager m1", threading.Event()).admit()
+        FeatureAnnouncer(store, "manager m1", threading.Event()).admit()
 
 
 @pytest.mark.parametrize("task", TASKS)

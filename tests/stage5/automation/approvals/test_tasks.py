@@ -222,7 +222,7 @@ def test_a_run_keeps_its_approval_when_the_job_loses_it(store: Store) -> None:
 def test_a_scheduler_that_does_not_know_approvals_prevents_such_a_job(redis: Any) -> None:
     store = Store(redis)
     store.redis.srem(store.keys.used_features, "approval")
-    store.store.announce("scheduler old", ["jobs", "onAgentLost:wait"], [], 600)
+    store.store.announce("scheduler old", ["jobs", "onAgentLost:wait"], 600)
     with pytest.raises(InvalidJob, match=r"`approval` needs stage 5.*scheduler old"):
         store.put("other", workflow=steps(a={"approval": {}}))
 

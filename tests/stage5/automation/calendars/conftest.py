@@ -28,7 +28,7 @@ class System:
         self.leader, self.store, self.service = harness, harness.store, harness.service
         self.calendars = StoreCalendars.on(self.service)
         self.at("09-24T00:00")
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**8)
         self.put_calendar()
 
     def at(self, time: str) -> None:

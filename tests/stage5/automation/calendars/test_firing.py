@@ -185,10 +185,10 @@ def test_a_list_reads_each_calendar_once(system: System, monkeypatch: pytest.Mon
 
 def test_an_older_scheduler_prevents_calendars_and_their_first_use_keeps_it_out(harness: ScheduleHarness) -> None:
     older = [*(STAGE_5_FEATURES - {CALENDAR}), *FEATURES]
-    harness.store.announce("scheduler old", older, [], 60)
+    harness.store.announce("scheduler old", older, 60)
     refusal = "`calendar` needs stage 5 .* earlier stage or release: scheduler old"
     with pytest.raises(InvalidCalendar, match=refusal):
         harness.service.put_calendar("cn", CHINA, "ann")
     with pytest.raises(InvalidSchedule, match=refusal):
         harness.put(calendar="cn")
-    assert CALENDAR in System(harness).store.announce("scheduler old", older, [], 60)
+    assert CALENDAR in System(harness).store.announce("scheduler old", older, 60)

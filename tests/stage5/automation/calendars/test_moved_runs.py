@@ -106,7 +106,7 @@ def test_a_change_that_repeats_or_loses_a_run_warns_and_its_advice_works(system:
 
 
 def test_it_is_refused_while_a_scheduler_lacks_it_and_other_schedules_dont_mention_it(system: System) -> None:
-    system.store.announce("scheduler old", [*STAGE_5_FEATURES - {"onDayOff"}, *FEATURES], [], 10**8)
+    system.store.announce("scheduler old", [*STAGE_5_FEATURES - {"onDayOff"}, *FEATURES], 10**8)
     with pytest.raises(InvalidSchedule, match=r"onDayOff.*scheduler old"):
         system.put_schedule(**FIFTH)
     system.put_schedule()

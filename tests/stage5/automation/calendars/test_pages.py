@@ -22,7 +22,7 @@ FORM = {"cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
 
 @pytest.fixture(autouse=True)
 def _calendar(backend: ConsoleBackend) -> None:
-    backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    backend.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
     StoreCalendars.on(backend.service).put_calendar("cn", DAYS, "ann")
 
 

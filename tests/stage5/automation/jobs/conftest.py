@@ -25,7 +25,7 @@ DAY = {"day": "2027-01-03"}
 @pytest.fixture
 def backend(redis: Redis) -> ApiBackend:
     found = ApiBackend(redis)
-    found.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    found.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
     return found
 
 

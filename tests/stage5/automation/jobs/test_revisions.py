@@ -110,7 +110,7 @@ def test_an_invalid_request_stores_nothing(api: ApiClient, backend: ApiBackend) 
 
 @pytest.mark.long
 def test_jobs_are_refused_while_a_process_of_an_older_release_runs(api: ApiClient, backend: ApiBackend) -> None:
-    backend.store.announce("task-manager old", [], [], 600)
+    backend.store.announce("task-manager old", [], 600)
     refused = api("PUT", PATH, REPORT)
     assert refused.code == "INVALID_JOB"
     assert "task-manager old" in refused.json["detail"]

@@ -2,11 +2,10 @@
 
 import pytest
 
-from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from stage5_ops.automation.jobs.cli.views import job_details, job_row
 from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
-from tests.stage4.api.conftest import ApiBackend, ApiClient
+from tests.stage4.api.conftest import ApiClient
 from tests.stage5.automation.jobs.conftest import REPORT, put
 
 pytestmark = pytest.mark.long
@@ -15,19 +14,13 @@ TITLE = "每日对账\u3000DB 👩\u200d💻"
 
 
 def test_a_title_is_found_shown_and_can_be_sent_back(api: ApiClient) -> None:
-    put(api, "other", REPORT)
+    assert "title" not in put(api, "other", REPORT | {"title": " "})
     put(api, "report", REPORT | {"title": f" {TITLE}\n"})
     (listed,) = api("GET", "/api/v1/jobs?search=db").json["jobs"]
     assert job_row(listed, 0)[-1] == f"{TITLE}: Sales of one day"
     job = api("GET", "/api/v1/jobs/report").json
     assert ("title", TITLE) in job_details(job, 0)
     assert put(api, "report", job)["revision"] == 1
-
-
-def test_only_a_job_with_a_title_needs_new_servers(api: ApiClient, backend: ApiBackend) -> None:
-    backend.store.announce("manager old", [*STAGE_5_FEATURES - {"title"}, *FEATURES], [], 600)
-    assert "title" not in put(api, "report", REPORT | {"title": " "})
-    assert "manager old" in api("PUT", "/api/v1/jobs/report", REPORT | {"title": TITLE}).json["detail"]
 
 
 def test_a_job_without_a_title_has_the_digest_of_earlier_versions() -> None:

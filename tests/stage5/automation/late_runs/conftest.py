@@ -30,7 +30,7 @@ class LateHarness(NotificationHarness):
     """Its clock begins at 2027-01-15T08:00:00Z. Notifications are stored, and not sent."""
 
     def announce(self) -> None:
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**7)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**7)
 
     def looks(self, after: float = 0.0) -> None:
         """Let so many seconds pass. Then two task-managers do all checks, and decide on the notes."""

@@ -49,7 +49,7 @@ class Site(Store):
     def __init__(self, harness: NotificationHarness) -> None:
         super().__init__(harness.redis)
         self.harness = harness
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**8)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**8)
         self._read: set[str] = set()
 
     def job(self, name: str = "backup", kind: str = "task", notify: Any = OPS, **fields: Any) -> None:
@@ -349,17 +349,6 @@ def test_a_retry_that_waits_or_is_cancelled_ends_no_failure(site: Site) -> None:
     for change in (site.store.retry, site.store.cancel):
         change(runs, ANN)
         assert (site.failing(), site.reminded()) == (["backup", "plain"], REMINDED)
-
-
-def test_reminders_wait_until_all_task_managers_are_upgraded(site: Site) -> None:
-    site.job()
-    site.scheduled(broken())
-    site.harness.now += DAY
-    timer = ReminderTimer(site.store, SystemClock(), "m1")
-    for features, expected in (({}, []), (FEATURES, REMINDED)):
-        site.store.announce("manager m2", [*STAGE_5_FEATURES, *features], [], 600)
-        timer.step()
-        assert site.news() == expected
 
 
 def test_the_first_failure_after_a_restore_is_reported_again(site: Site) -> None:

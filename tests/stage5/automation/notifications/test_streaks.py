@@ -84,7 +84,7 @@ def test_a_missed_run_is_reported(harness: NotificationHarness) -> None:
 
 
 def test_a_missed_run_of_a_job_goes_to_the_receivers_of_its_task(harness: NotificationHarness) -> None:
-    harness.store.announce("scheduler s1", STAGE_5_FEATURES, [], 600)
+    harness.store.announce("scheduler s1", STAGE_5_FEATURES, 600)
     job = {"schedule": {"cron": "0 * * * *", "catchUp": "none"}, "task": {"content": "true", "notify": HOOK}}
     StoreJobs.on(harness.service).put_job("hourly", Job.of(job), "tester")
     harness.now += 3 * 3600
@@ -102,7 +102,7 @@ def test_times_that_a_jump_of_the_clock_skips_go_only_to_a_schedules_own_receive
             pass
 
     harness.set(notify_url=HOOK["url"])
-    harness.store.announce_and_watch_clock("scheduler s1", STAGE_5_FEATURES, [], 600)
+    harness.store.announce_and_watch_clock("scheduler s1", STAGE_5_FEATURES, 600)
     schedule = {"cron": "0 * * * *", "catchUp": "none", "task": {"content": "true"}}
     harness.service.put_schedule("plain", Schedule.of(schedule), "tester")
     harness.service.put_schedule("own", Schedule.of(schedule | {"notify": HOOK}), "tester")

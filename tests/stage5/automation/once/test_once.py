@@ -238,7 +238,7 @@ def test_the_days_of_many_regions_are_kept_for_400_days(nights: Nights, clock: S
 
     clock.advance(timedelta(402))
     nights.backend.agent()
-    nights.store.announce("scheduler s1", sorted(nights.store.used_features()), [], 10**6)
+    nights.store.announce("scheduler s1", sorted(nights.store.used_features()), 10**6)
     pay(nights, "today")
 
     assert refusal(nights, region="r0").state == "forgotten"

@@ -46,7 +46,7 @@ def payout(cron: str, zone: str = "UTC", day: str = "today", **fields: Any) -> d
 class Office(Nights):
     def __init__(self, clock: SimpleNamespace) -> None:
         super().__init__(FakeRedisServer().client())
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**9)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**9)
         self.clock = clock
 
     def put(self, job_id: str, fields: dict[str, Any]) -> list[str]:

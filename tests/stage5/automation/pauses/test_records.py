@@ -83,7 +83,7 @@ def test_a_wrong_request_pauses_nothing(ops: Maintenance) -> None:
 @pytest.mark.long
 def test_a_scheduler_that_would_ignore_a_pause_prevents_it(ops: Maintenance) -> None:
     ops.nightly("pay")
-    ops.store.announce("scheduler old", ["jobs"], [], 600)
+    ops.store.announce("scheduler old", ["jobs"], 600)
     with pytest.raises(InvalidJob, match="scheduler old"):
         ops.pause("pay")
 

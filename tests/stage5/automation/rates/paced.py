@@ -38,7 +38,7 @@ class Paced:
         self._ids = IdGenerator(SystemClock())
 
     def boot(self) -> None:
-        self.store.announce("scheduler leader", [*FEATURES, *STAGE_5_FEATURES], [], LONG)
+        self.store.announce("scheduler leader", [*FEATURES, *STAGE_5_FEATURES], LONG)
         for agent in AGENTS:
             assert Leases(self.redis, self.store.keys).take(agent, BOOT, LONG, {"slots": 100})
 

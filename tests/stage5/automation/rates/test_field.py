@@ -51,7 +51,7 @@ def test_the_agent_of_stage_1_does_not_claim_it(paced: Paced) -> None:
 
 
 def test_it_is_refused_while_a_task_manager_has_a_gate_without_rates(paced: Paced) -> None:
-    paced.store.announce("manager old", {*FEATURES, *STAGE_5_FEATURES} - {RATES}, [], 60)
+    paced.store.announce("manager old", {*FEATURES, *STAGE_5_FEATURES} - {RATES}, 60)
     service = StoreService(paced.store, IdGenerator(SystemClock()))
     with pytest.raises(DtsError, match=r"rates.*manager old"):
         service.submit_all([Submission.of(content="true", rates={"bank": "1/s"})], "ann")

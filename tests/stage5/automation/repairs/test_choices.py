@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from common.features.upgrades.versions import STAGE_5_FEATURES
 from stage5_ops.automation.gaps.services import LeftOutScan
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.random_runs.clock import DAY
@@ -145,10 +144,3 @@ def test_a_resume_offers_earlier_failures_too_and_one_run_at_a_time(morning: Mor
     assert 'name="one-at-a-time" checked' in page
     browser.post("/repairs", keys=hidden(page)["keys"], **{"one-at-a-time": "on"})
     assert morning.rounds() == [["pay 2"], ["report 3"]]
-
-
-def test_a_repair_without_followers_is_refused_while_an_older_manager_would_start_them(morning: Morning) -> None:
-    morning.bad_nights(1)
-    morning.store.announce("manager old", list(STAGE_5_FEATURES), [], DAY)
-    keys = [work["key"] for work in morning.plan(followers=False)["runs"]]
-    assert "too old: manager old" in morning.refused("ann", "POST", "repairs", work=keys)

@@ -39,7 +39,7 @@ class Morning(Nesting):
         self.clock = MovedClock(redis)
         self.clock.advance(10)
         super().__init__(redis, folder)
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 365 * DAY)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 365 * DAY)
 
     def daily(self, job: str, overlap: str = "skip", **fields: Any) -> None:
         fields = fields or {"task": PLAIN}

@@ -94,15 +94,6 @@ def test_a_system_without_a_scheduler_needs_none_after_a_restore(
 
 
 @pytest.mark.long
-def test_a_feature_in_use_still_keeps_old_schedulers_out_after_the_resume(
-    held: TaskStore, target: RedisProcess
-) -> None:
-    held.redis.sadd("features:used", "notify-0.3")
-    dts("resume", "--redis-url", target.url)
-    assert held.redis.mget("leader:epoch", "leader:epoch:current") == ["9" * 19, "0"]
-
-
-@pytest.mark.long
 def test_restore_and_resume_name_the_old_agents_that_tasks_wait_for(
     source: RedisProcess, target: RedisProcess, file: Path
 ) -> None:

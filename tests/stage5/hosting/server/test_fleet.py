@@ -10,7 +10,6 @@ import pytest
 from benchmarks.fleet.fleet import Fleet, Plan
 from benchmarks.fleet.joined import JoinedFleet
 from benchmarks.fleet.ledger import ENDLESS, Work
-from common.features.upgrades.versions import FEATURES, LONG_LEASES, STAGE_5_FEATURES
 from dts_tools.lab.until import until
 from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.problems import ProblemKind
@@ -66,16 +65,3 @@ def test_tasks_outlast_a_planned_restart_that_takes_longer_than_a_lease(tmp_path
     fleet.wait(lambda: not fleet.unfinished(), WITHIN, "all tasks have ended")
     assert fleet.lost_leases() == 0
     assert list(fleet.check_tasks()) == []
-    assert LONG_LEASES not in fleet.store.used_features()
-
-
-def test_leases_keep_their_length_while_an_older_task_manager_runs(tmp_path: Path, cleanup: ExitStack) -> None:
-    fleet = JoinedFleet(Plan(agents=1, real=0, server_env={"DTS_JOINED_LEASE": "45"}), tmp_path, cleanup)
-    fleet.submit(Work(ENDLESS), 1)
-    fleet.wait(fleet.running, WITHIN, "the task runs")
-    fleet.store.announce("manager old", [*STAGE_5_FEATURES, *FEATURES.keys() - {LONG_LEASES}], [], 600)
-    server = fleet.servers[0]
-    assert server.stop() == 0
-    assert "too old: manager old" in server.log
-    with server.store() as store:
-        assert store.redis.hget("agent:simulated-0", "leaseMs") == "45000"

@@ -146,7 +146,7 @@ def test_nobody_marks_a_task_during_an_outage() -> None:
 @pytest.fixture
 def backend(redis: Redis) -> ConsoleBackend:
     made = ConsoleBackend(redis)
-    made.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+    made.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
     return made
 
 

@@ -5,7 +5,7 @@ local Status = require 'lib.status'
 local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 -- `had_leader` is true if a scheduler ever led in the system of the backup.
-local hold, current_epoch = KEYS[8], KEYS[9]
+local hold, newest_epoch = KEYS[8], KEYS[9]
 local restore_id, had_leader = ARGV[3], ARGV[4] == '1'
 
 local seen = {}
@@ -31,7 +31,7 @@ for status, index in pairs(Status.index) do
 end
 if had_leader then
   -- A new ZooKeeper counts its epochs from the start.
-  redis.call('SET', current_epoch, '0', 'NX')
+  redis.call('SET', newest_epoch, '0', 'NX')
 end
 redis.call('HDEL', hold, 'restoring')
 return 'OK'

@@ -43,7 +43,7 @@ OTHERS = (
 
 def allow_jobs(backend: ConsoleBackend) -> None:
     """Announce what a task-manager of stage 5 announces."""
-    backend.store.announce("manager m1", [*STAGE_5_FEATURES, *FEATURES], [], 3600)
+    backend.store.announce("manager m1", [*STAGE_5_FEATURES, *FEATURES], 3600)
 
 
 def put(backend: ConsoleBackend, job_id: str, definition: dict[str, Any], source: str | None = None) -> None:

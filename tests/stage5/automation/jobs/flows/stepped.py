@@ -50,7 +50,7 @@ class Flows:
     def __init__(self, redis: Redis) -> None:
         self.backend = backend = ConsoleBackend(redis)
         self.redis, self.keys, self.store, self.service = redis, backend.keys, backend.store, backend.service
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**6)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**6)
         self.jobs, self.approvals = StoreJobs.on(self.service), StoreApprovals.on(self.service)
         self.kinds = create_kinds(self.store, "manager-1")
         self.resolver = StepResolver(self.store, "manager-1", self.kinds)

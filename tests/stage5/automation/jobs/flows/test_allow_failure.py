@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Status
-from common.features.upgrades.versions import RELEASES, features_used
+from common.features.upgrades.versions import STEPS, features_used
 from common.features.workflows.operations import retry_failed, workflow_document
 from common.features.workflows.steps import failed_steps, first_failure, steps_of
 from common.features.workflows.workflow import Workflow
@@ -195,8 +195,8 @@ def test_mistakes_are_refused(step: dict[str, Any], message: str) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("step", [MAY, {"onlyIf": {"task": "a", "notEquals": 0}}])
-def test_older_servers_do_not_get_the_new_fields(step: dict[str, Any]) -> None:
-    assert RELEASES in features_used([], Workflow.of(workflow({"a": {"returns": "json"}, "b": step})).tasks.values())
+def test_earlier_stages_do_not_get_these_fields(step: dict[str, Any]) -> None:
+    assert STEPS in features_used([], Workflow.of(workflow({"a": {"returns": "json"}, "b": step})).tasks.values())
 
 
 @pytest.mark.long

@@ -6,9 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import Rejected
 from common.domain.status import Answer
-from common.features.upgrades.versions import CLEAN_UP_UNDOES, FEATURES, STAGE_5_FEATURES
 from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.console.rollbacks import StoreRollbacks
@@ -301,10 +299,3 @@ def test_many_nested_clean_ups_quickly_get_lines_that_are_accepted() -> None:
     assert time.process_time() - started < 5
     assert advised["c0"]["needs"] == ["c1"]
     assert mistakes(advised) == []
-
-
-def test_only_a_clean_up_is_refused_while_an_older_scheduler_runs(flows: Flows) -> None:
-    flows.store.announce("scheduler old", [*STAGE_5_FEATURES - {CLEAN_UP_UNDOES}, *FEATURES], [], 600)
-    with pytest.raises(Rejected, match=r"`undoes` beside `when: always` needs .* scheduler old"):
-        flows.submit(CLUSTER)
-    flows.submit(CLUSTER | {"down": DOWN | {"when": "failure"}})

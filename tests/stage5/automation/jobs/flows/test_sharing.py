@@ -11,7 +11,7 @@ from common.domain.result import Reason, failure, success
 from common.domain.status import Status
 from common.domain.task import Task
 from common.features.stage5.trust import SHARED, kinds_refused
-from common.features.upgrades.versions import FEATURES, FIELDS, STAGE_5_FEATURES
+from common.features.upgrades.versions import FIELDS
 from common.store.assign import Assignment
 from common.store.base import Limits
 from common.store.codec import decode_task
@@ -133,12 +133,6 @@ def test_the_value_is_deleted_with_its_workflow(flows: Flows) -> None:
     flows.settle()
     assert TaskStore(flows.redis, limits=Limits(retention=-60)).purge("leader") == 3
     assert copies(flows) == 0
-
-
-def test_tasks_get_copies_while_an_older_task_manager_runs(flows: Flows) -> None:
-    flows.store.announce("manager old", [*STAGE_5_FEATURES - {SHARED}, *FEATURES], [], 10**6)
-    two_shards(flows)
-    assert LARGE in str(flows.redis.hget("task:w.use.1", "kwargs"))
 
 
 def test_an_agent_that_reads_redis_itself_gets_the_task_only_if_it_adds_the_value(flows: Flows) -> None:

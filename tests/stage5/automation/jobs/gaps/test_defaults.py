@@ -10,7 +10,6 @@ from common.clock import Clock
 from common.domain.errors import Rejected
 from common.domain.result import success
 from common.domain.status import Status
-from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.text.syntax.yaml_reader import parse_yaml
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.history.artifacts.services import LostUploadScan
@@ -152,17 +151,6 @@ def test_a_default_that_can_never_fit_is_refused(flows: Flows) -> None:
         after = {"job": "count", "params": {"n": {"task": "count", "default": default}}}
         with pytest.raises(Rejected, match=error):
             flows.put_job({"jobId": "next", "params": {"n": {"type": "integer"}}, "task": RETURNS, "after": after})
-
-
-def test_a_default_is_refused_while_an_older_task_manager_runs(flows: Flows) -> None:
-    flows.put_job({"jobId": "load", "task": RETURNS})
-    flows.store.announce("task-manager old", [*STAGE_5_FEATURES - {"default"}, *FEATURES], [], 10**6)
-    with pytest.raises(Rejected, match=r"`default` of a reference .* task-manager old"):
-        flows.submit({"a": RETURNS, "b": takes("a", default=None)})
-    with pytest.raises(Rejected, match="task-manager old"):
-        flows.put_job(
-            {"jobId": "next", "params": TAG, "task": RETURNS, "after": {"job": "load", **takes("load", default="x")}}
-        )
 
 
 def test_a_default_in_yaml_keeps_its_type_when_it_is_stored() -> None:

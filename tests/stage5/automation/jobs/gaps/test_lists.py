@@ -5,9 +5,8 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import InvalidWorkflow, Rejected
+from common.domain.errors import InvalidWorkflow
 from common.domain.status import Status
-from common.features.upgrades.versions import FEATURES, LISTS, STAGE_5_FEATURES
 from tests.stage5.automation.jobs.flows.stepped import SECRET, Flows
 
 pytestmark = pytest.mark.long
@@ -75,9 +74,3 @@ def test_no_list_has_a_masked_or_skipped_value(flows: Flows) -> None:
 def test_an_unclear_list_is_refused(flows: Flows, step: dict[str, Any], message: str) -> None:
     with pytest.raises(InvalidWorkflow, match=message):
         flows.submit({"a": step})
-
-
-def test_a_list_is_refused_while_an_older_task_manager_runs(flows: Flows) -> None:
-    flows.store.announce("task-manager old", [*STAGE_5_FEATURES - {LISTS}, *FEATURES], [], 10**6)
-    with pytest.raises(Rejected, match=r"a list of steps .* task-manager old"):
-        flows.submit({"a": CALL, "b": takes({"task": "a"})})

@@ -8,7 +8,7 @@ import pytest
 
 from common.features.outputs.needed import NeededResults
 from common.features.upgrades.agents import fields_used
-from common.features.upgrades.versions import ENCODED, FEATURES, STAGE_5_FEATURES
+from common.features.upgrades.versions import ENCODED
 from dts_client.encoding import decode, encode
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG
@@ -117,11 +117,3 @@ def test_a_masked_secret_inside_a_mark_is_not_passed_on(flows: Flows, user: dict
     flows.submit({"a": CALL, "b": user})
     flows.finish("w.a", [{"$dts": "object", "value": {"key": SECRET, "stars": "***"}}])
     assert "had a secret" in flows.error("w.b")
-
-
-@pytest.mark.parametrize("user", [takes("a"), {"forEach": {"task": "a"}}])
-def test_no_step_gets_marks_while_an_older_scheduler_runs(flows: Flows, user: dict[str, Any]) -> None:
-    flows.store.announce("scheduler old", [*STAGE_5_FEATURES, *FEATURES.keys() - {ENCODED}], [], 10**6)
-    flows.submit({"a": CALL, "b": CALL | user})
-    flows.finish("w.a", [MARKED])
-    assert "too old: scheduler old" in flows.error("w.b")

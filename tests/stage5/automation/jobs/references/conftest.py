@@ -28,7 +28,7 @@ class System:
     def __init__(self, harness: ScheduleHarness) -> None:
         self.leader, self.store, self.service = harness, harness.store, harness.service
         self.jobs = StoreJobs.on(self.service)
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 10**6)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**6)
         self.put_job()
 
     def put_job(self, job_id: str = "report", **fields: Any) -> None:

@@ -9,7 +9,7 @@ from jsonschema_rs import Draft7Validator
 from common.domain.errors import InvalidWorkflow
 from common.domain.task import Submission
 from common.features.stage5.flows.references import BadValue, Condition, Reference
-from common.features.upgrades.versions import FROM_PARAMETER, STAGE_5_FEATURES, STEPS
+from common.features.upgrades.versions import FEATURES
 from common.features.workflows.files import parse_workflow
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.apply.schema import file_schema
@@ -169,14 +169,12 @@ def test_a_job_cannot_stop_returning_a_value_that_another_uses(system: System) -
         system.put_job("pages", task={"content": "ls"})
 
 
-def test_the_new_fields_are_refused_while_an_older_manager_runs(system: System) -> None:
-    system.store.announce("manager old", STAGE_5_FEATURES - {STEPS, FROM_PARAMETER}, [], 600)
+def test_these_fields_are_refused_while_a_manager_of_stage_4_runs(system: System) -> None:
+    system.store.announce("manager m4", FEATURES, 600)
     steps: list[dict[str, Any]] = [{"params": {"a": 1}}, {"onlyIf": False}, {"forEach": []}, {"onEach": ["a"]}]
-    for step in (*steps, {"shards": 2, "atOnce": 1}):
-        with pytest.raises(InvalidWorkflow, match="manager old"):
+    for step in (*steps, {"allowFailure": True}, {"shards": 2, "atOnce": 1}):
+        with pytest.raises(InvalidWorkflow, match="manager m4"):
             system.submit({"a": {"content": "date", **step}})
-    with pytest.raises(InvalidJob, match="manager old"):
-        system.put_job("new", params={"text": {}}, task={"content": ["echo", TEXT]})
 
 
 def test_a_parameter_as_the_script_of_a_shell_is_refused_after_any_options(system: System) -> None:

@@ -21,7 +21,7 @@ class Rollout(WorkflowHarness):
 
     def __init__(self, redis: Redis) -> None:
         super().__init__(redis)
-        self.store.announce("manager", [*FEATURES, *STAGE_5_FEATURES], [], 600)
+        self.store.announce("manager", [*FEATURES, *STAGE_5_FEATURES], 600)
 
     def of(self, shards: int, **fields: Any) -> None:
         """Submit the step `s`."""

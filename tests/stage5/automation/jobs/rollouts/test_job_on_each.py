@@ -11,7 +11,7 @@ from redis import Redis
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
-from common.features.upgrades.versions import FEATURES, RELEASES, STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES
 from common.store.assign import Assignment
 from common.store.leases import Leases
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
@@ -272,11 +272,11 @@ def test_a_step_does_not_wait_for_a_secret_that_its_machine_may_not_have(fleet: 
 
 @pytest.mark.long
 @pytest.mark.parametrize("job", ["machine", "ship"])
-def test_it_is_refused_while_an_older_process_runs(fleet: Fleet, job: str) -> None:
-    fleet.store.announce("manager-old", [*FEATURES, *STAGE_5_FEATURES - {RELEASES}], [], 600)
+def test_it_is_refused_while_a_manager_of_stage_4_runs(fleet: Fleet, job: str) -> None:
+    fleet.store.announce("manager-4", FEATURES, 600)
     flow = workflow({"go": EACH | {"job": job}})
-    assert "manager-old" in fleet.refused("root", "POST", "workflows", **flow)
-    assert "manager-old" in fleet.refused("root", "PUT", "jobs/release", workflow=flow)
+    assert "manager-4" in fleet.refused("root", "POST", "workflows", **flow)
+    assert "manager-4" in fleet.refused("root", "PUT", "jobs/release", workflow=flow)
 
 
 @pytest.mark.long

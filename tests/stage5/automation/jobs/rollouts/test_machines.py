@@ -80,13 +80,6 @@ def test_schedulers_see_new_labels_and_a_late_lease_does_not_bring_back_old_ones
         connect(rollout, before)
 
 
-def test_labels_wait_for_schedulers_that_would_keep_the_old_ones(rollout: Rollout) -> None:
-    connect(rollout, join(rollout, "web1"))
-    rollout.store.announce("scheduler old", [], [], 600)
-    with pytest.raises(LabelsRefused, match="too old: scheduler old"):
-        relabel(rollout.service, "web1", LabelChange(remove=["role"]), "root")
-
-
 def test_the_labels_of_a_servers_own_agent_are_a_setting(rollout: Rollout) -> None:
     Identities(rollout.redis, rollout.keys).enroll_local("own", {}, "own")
     with pytest.raises(LabelsRefused, match="DTS_LABELS"):

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidWorkflow
-from common.features.upgrades.versions import RELEASES, features_used
+from common.features.upgrades.versions import STEPS, features_used
 from common.features.workflows.workflow import WorkflowTaskSpec
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 
@@ -77,7 +77,7 @@ def test_other_forms_are_refused(rollout: Rollout, at_once: Any) -> None:
         rollout.of(2, atOnce=at_once)
 
 
-def test_only_the_new_forms_keep_older_servers_out() -> None:
+def test_each_form_keeps_earlier_stages_out() -> None:
     forms: list[Any] = [{"atOnce": 2}, {"atOnce": "5%"}, {"atOnce": [1, 2]}, {"onEach": {"reached": "s"}}]
     steps = [WorkflowTaskSpec.model_validate({"content": "x", "onEach": True, **form}) for form in forms]
-    assert [RELEASES in features_used([], [step]) for step in steps] == [False, True, True, True]
+    assert all(STEPS in features_used([], [step]) for step in steps)

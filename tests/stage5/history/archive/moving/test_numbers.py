@@ -19,7 +19,7 @@ JOBS = {"db": {"task": {"content": "true"}}, "db.all": {"workflow": {"tasks": {"
 
 @pytest.fixture
 def runs(world: World) -> RunReader:
-    world.plain.announce("manager m1", [*STAGE_5_FEATURES, "archive"], [], 600)
+    world.plain.announce("manager m1", [*STAGE_5_FEATURES, "archive"], 600)
     for job_id, job in JOBS.items():
         JobStore(world.store).put(job_id, Job.of(job), Writer("ann"))
     return RunReader(world.store)

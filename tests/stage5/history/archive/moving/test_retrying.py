@@ -72,7 +72,7 @@ def test_a_workflow_comes_back_whole(world: World, timing: Timing) -> None:
 @STATES
 @pytest.mark.parametrize(("each", "expected"), [({"reached": "a"}, "PENDING"), (True, "SUCCESS")])
 def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, each: object, expected: str) -> None:
-    world.plain.announce("manager", STAGE_5_FEATURES, [], 600)
+    world.plain.announce("manager", STAGE_5_FEATURES, 600)
     undo = {"onEach": each, "needs": ["c"], "when": "failure"}
     world.workflow("w", a={"onEach": True}, b={"needs": ["a"]}, c={"needs": ["b"]}, undo=undo, last={"needs": ["undo"]})
     for name in ("a.0", "b", "c", "undo.0", "last"):
@@ -86,7 +86,7 @@ def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, eac
 @STATES
 @pytest.mark.parametrize(("failing", "expected"), [("work", "PENDING"), ("down", "SUCCESS")])
 def test_the_set_up_of_a_clean_up_comes_back(world: World, timing: Timing, failing: str, expected: str) -> None:
-    world.plain.announce("manager", STAGE_5_FEATURES, [], 600)
+    world.plain.announce("manager", STAGE_5_FEATURES, 600)
     down = {"needs": ["work"], "when": "always", "undoes": ["up"]}
     world.workflow("w", up={}, fill={"needs": ["up"]}, work={"needs": ["fill"]}, down=down)
     for name in ("up", "fill", "work", "down"):
@@ -183,7 +183,7 @@ def test_a_workflow_does_not_hide_a_newer_task_that_is_archived_too(world: World
 @pytest.mark.long
 def test_the_run_of_a_job_is_among_its_runs_again(world: World) -> None:
     runs = f"{world.keys.namespace}job:backup:runs"
-    world.plain.announce("manager m1", STAGE_5_FEATURES, [], 600)
+    world.plain.announce("manager m1", STAGE_5_FEATURES, 600)
     jobs = JobStore(world.store)
     jobs.put("backup", Job.model_validate({"task": {"content": "true", "onAgentLost": "fail"}}), Writer("ann"))
     start = partial(JobStarter(world.store).start, Start("backup", {}, "ann", request_id="tonight"))

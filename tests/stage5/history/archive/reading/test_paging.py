@@ -42,7 +42,7 @@ class Busy(ConsoleBackend):
     def __init__(self, redis: Redis, archive: Archive, seed: int) -> None:
         super().__init__(redis)
         self.random, self._numbers = Random(seed), count()
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
         self.store = ArchivedStore(redis, self.keys, archive=archive)
         self.service = StoreService(self.store, IdGenerator(SystemClock()))  # type: ignore[assignment]
         self.moves, self.jobs = Moves(self.store, archive), StoreJobs.on(self.service)

@@ -48,7 +48,7 @@ class Teams(ConsoleBackend):
 
     def __init__(self, redis: Redis, archive: Archive | None = None) -> None:
         super().__init__(redis)
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
         if archive:
             self.store = ArchivedStore(redis, self.keys, archive=archive)
             self.service = StoreService(self.store, IdGenerator(SystemClock()))  # type: ignore[assignment]

@@ -28,7 +28,7 @@ class Runs:
 
     def __init__(self, redis: Redis, archive: Archive) -> None:
         self.store = ArchivedStore(redis, Keys(), archive=archive)
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], [], 600)
+        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 600)
         self._jobs = StoreJobs.on(StoreService(self.store, IdGenerator(SystemClock())))
         self._jobs.put_job("job", Job.of({"task": {"content": "true"}}), "ada")
         self._moves = Moves(self.store, archive)
