@@ -14,7 +14,6 @@ from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.revision_notes import old_code_notes, print_repeats, progress_notes, retry_warnings, revision_notes
 from dts_tools.cli.steps import no_workflow, read_steps
 from dts_tools.cli.task_actions import BY, Outcome
-from dts_tools.cli.task_client import TaskClient
 from dts_tools.output.console import print_note
 
 
@@ -25,10 +24,7 @@ def retry_failed(
     notes = revision_notes(connection, workflow_id=workflow_id)
     notes += [] if new_files else old_code_notes(connection, workflow_id=workflow_id)
     notes += progress_notes(connection, workflow_id=workflow_id)
-    if followers:
-        answer = connection.tasks.retry_workflow(workflow_id, BY)
-    else:
-        answer = TaskClient(connection.http).retry_workflow(workflow_id, followers=False)
+    answer = connection.tasks.retry_workflow(workflow_id, BY, followers=followers)
     if answer is Answer.NOT_FOUND:
         raise no_workflow(workflow_id)
     if answer.done:
@@ -66,10 +62,7 @@ def retry_with_files(connection: TaskConnection, workflow_id: str, include: Sequ
 
 def repeat(connection: TaskConnection, workflow_id: str, *, followers: bool = True) -> Outcome:
     """Submit the workflow again. The outcome has the new id."""
-    if followers:
-        new_id = connection.tasks.repeat_workflow(workflow_id, BY)
-    else:
-        new_id = TaskClient(connection.http).repeat_workflow(workflow_id, followers=False)
+    new_id = connection.tasks.repeat_workflow(workflow_id, BY, followers=followers)
     if not new_id:
         raise no_workflow(workflow_id)
     print_repeats(connection, new_id)

@@ -33,7 +33,7 @@ from stage4_api.api.problems import (
 )
 from stage4_api.api.read_back import collect_submitted_documents
 from stage4_api.api.requests import json_body
-from stage4_api.api.retry_notes import RetryNotes, retry_operation
+from stage4_api.api.retry_notes import RetryNotes
 from stage4_api.api.routes import Body, Context, Handler, Reply, Request, ResponseSpec, Route, retry_once
 from stage4_api.api.tasks import log_outcomes, read_task, retry_response, with_idempotency_key, with_task_id
 
@@ -115,8 +115,7 @@ def _retry_in_store(context: Context, request: Request, ids: Sequence[str]) -> l
         # a filter has matched. Send its id twice, so that the limit applies; the second answer is dropped below.
         sent_ids = [*ids, *ids]
     with acting_as(admin=request.admin and names_tasks):
-        retry = retry_operation(context, followers=request.body.followers)
-        answers = retry(sent_ids, request.actor)
+        answers = context.service.retry(sent_ids, request.actor, request.body.followers)
     return answers[: len(ids)]
 
 

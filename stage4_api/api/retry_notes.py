@@ -4,12 +4,12 @@ A job is a stored definition of work, and a run is a task or workflow that was s
 jobs that start when it ends. A retry check is the server's report on what a retry of a run would do.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from common.domain.errors import DtsError
-from common.domain.status import Answer, Status
+from common.domain.status import Status
 from common.features.queries.documents import with_warnings
 from common.features.stage5.jobs.answers import RetryCheck
 from common.features.stage5.run_warnings import repeat_messages
@@ -51,11 +51,6 @@ class RetryNotes:
         return notes
 
 
-def retry_operation(context: Context, *, followers: bool) -> Callable[[Sequence[str], str], list[Answer]]:
-    """Return the operation that retries tasks, with or without the jobs that follow them."""
-    return context.service.retry if followers else stage5.operations(context.service).retry_without_followers
-
-
 def repeat_warnings(context: Context, workflow_id: str) -> list[str]:
     """Return the warnings of a new workflow that say that it, a step or a follower repeats the work of another run.
 
@@ -90,5 +85,5 @@ def _fetch_retry_checks(context: Context, ids: Sequence[str], *, workflows: bool
     try:
         return operations.check_workflows(ids, followers) if workflows else operations.check_tasks(ids, followers)
     except DtsError:
-        # Runners may not ask, and older task-managers can't answer. Neither must fail a retry.
+        # Runners may not ask. A check only adds notes, so its failure must not fail the request.
         return []

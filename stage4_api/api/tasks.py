@@ -39,7 +39,7 @@ from stage4_api.api.problems import (
     Problem,
     task_not_found,
 )
-from stage4_api.api.retry_notes import RetryNotes, retry_operation, with_done_by
+from stage4_api.api.retry_notes import RetryNotes, with_done_by
 from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 log = logging.getLogger("dts.api.tasks")
@@ -104,8 +104,7 @@ def retry_task(context: Context, request: Request) -> Reply:
     task_id = request.path["taskId"]
     retry_notes = RetryNotes(context, [task_id], followers=request.body.followers)
     # Followers are the jobs that start when this task ends. The request can leave them out.
-    retry = retry_operation(context, followers=request.body.followers)
-    (answer,) = retry([task_id], request.actor)
+    (answer,) = context.service.retry([task_id], request.actor, request.body.followers)
     log_outcomes("retried", request, [(answer, task_id)])
     # The notes are extra fields for the reply. Among them, `warning` says what keeps the task from starting.
     notes = retry_notes.after_retry([task_id])[task_id]

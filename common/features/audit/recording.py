@@ -44,17 +44,18 @@ class Audited:
     """Returns the ids that may have been changed if the store's answer was lost, from the first argument."""
     reason: str = field(default="", kw_only=True)
     """The name of the parameter that says why the change is made; '' if the operation has none."""
-    options: Callable[[Any], Sequence[str]] = field(default=lambda _: (), kw_only=True)
-    """Returns the `options` of the entry, from the first argument."""
+    options: Callable[[Mapping[str, Any]], Sequence[str]] = field(default=lambda _: (), kw_only=True)
+    """Returns the `options` of the entry, from all arguments by their names."""
     before_new_ids: Callable[[Any], Sequence[str]] | None = field(default=None, kw_only=True)
     """For an operation that creates tasks or a workflow. The script that stores them then adds the entry too.
 
     Returns the ids that the entry names before the new ones, from the first argument.
     """
 
-    def without_followers(self) -> "Audited":
-        """Stage 5: return what the same operation records if it starts no followers."""
-        return replace(self, options=lambda _: [NO_FOLLOWERS])
+
+def followers_option(arguments: Mapping[str, Any]) -> list[str]:
+    """Stage 5: return the `options` of an entry for an operation that has the parameter `followers`."""
+    return [] if arguments["followers"] else [NO_FOLLOWERS]
 
 
 class AuditRecorder:

@@ -35,7 +35,7 @@ class Jobs(Protocol):
 
 ADMISSION = Hook[Callable[["TaskStore"], Admission]]("stage5_ops.automation.admission:Admission")
 JOBS = Hook[Callable[["TaskStore"], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")
-RETRY_WORKFLOW = Hook[Callable[["TaskStore", StoredWorkflow, str, int], Answer]](
+RETRY_WORKFLOW = Hook[Callable[["TaskStore", StoredWorkflow, str, int, bool], Answer]](
     "stage5_ops.automation.reruns.retries:retry_workflow"
 )
-"""Like `retry_failed` with a bound, but the run gets a warning about the work that it repeats."""
+"""Like `retry_failed` with a bound and `followers`, but the run gets a warning about the work that it repeats."""

@@ -226,11 +226,7 @@ class _Retry:
         return start_or_insist(self._connection, start, again=self._options["again"])
 
     def _send(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
-        from dts_tools.cli.task_client import TaskClient
-
-        if self._followers:
-            return self._connection.tasks.retry(task_ids, BY)
-        return TaskClient(self._connection.http).retry(task_ids, followers=False)
+        return self._connection.tasks.retry(task_ids, BY, followers=self._followers)
 
     def _send_checked(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
         """Retry tasks, and note the reason for each that its job's `once` refuses."""

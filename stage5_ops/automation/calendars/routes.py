@@ -64,10 +64,8 @@ def delete_calendar(context: Context, request: Request) -> Reply:
     """Delete a calendar. It is refused while schedules use it; `schedules` lists them."""
     name = request.path["calendarId"]
     calendars = StoreCalendars.on(context.service)
-    if seen := expected_revision(request, lambda: calendars.calendar(name)):
-        changed = retry_once(lambda: calendars.delete_unchanged_calendar(name, request.actor, seen))
-    else:
-        changed = retry_once(lambda: calendars.delete_calendar(name, request.actor))
+    revision = expected_revision(request, lambda: calendars.calendar(name))
+    changed = retry_once(lambda: calendars.delete_calendar(name, request.actor, revision))
     if changed.answer is Answer.CONFLICT:
         detail = f"the calendar {name!r} has changed; read it again before you delete it"
         raise conflict(request, Problem(problems.CALENDAR_CHANGED, detail))

@@ -38,9 +38,11 @@ def run_job(context: Context, request: Request) -> Reply:
     request_id = request.body.request_id or idempotency_key(request)
     run_id = context.ids.new()
     jobs = StoreJobs.on(context.service)
-    start = jobs.run_job if request.body.followers else jobs.run_job_without_followers
+    body = request.body
     try:
-        started = retry_once(lambda: start(job_id, request.body.params, request.actor, request_id, run_id))
+        started = retry_once(
+            lambda: jobs.run_job(job_id, body.params, request.actor, request_id, run_id, body.followers)
+        )
         run = _run_of(started, job_id)
         # An id that was made here was never answered before, so the run is new to the client.
         new = started["answer"] == Answer.OK or not request_id

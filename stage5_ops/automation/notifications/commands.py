@@ -63,9 +63,7 @@ def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redi
         raise click.UsageError(f"{error}.") from None
     with open_connection(ctx, redis_url) as connection:
         service, test_id = StoreNotifications.on(connection.service), IdGenerator(connection.clock).new()
-        found = (
-            service.test_receiver(test_id, url, headers, BY) if headers else service.test_notification(test_id, url, BY)
-        )
+        found = service.test_receiver(test_id, url, headers or {}, BY)
         end = connection.clock.monotonic() + PATIENCE
         while found["state"] == "waiting" and connection.clock.monotonic() < end:
             connection.clock.wait(threading.Event(), 0.1)

@@ -64,11 +64,9 @@ class NotificationPage(ApiModel):
 def test_notification(context: Context, request: Request) -> Reply:
     """Send a test to a receiver. It is tried once; get the notification to see how that ended."""
     service, notification_id = StoreNotifications.on(context.service), context.ids.new()
-    url, headers = request.body.url or "", request.body.headers
-    if headers:
-        found = retry_once(lambda: service.test_receiver(notification_id, url, headers, request.actor))
-    else:
-        found = retry_once(lambda: service.test_notification(notification_id, url, request.actor))
+    url = request.body.url or ""
+    headers = request.body.headers or {}
+    found = retry_once(lambda: service.test_receiver(notification_id, url, headers, request.actor))
     return Reply(found, 202, {"Location": f"{PATH}/{notification_id}"})
 
 

@@ -46,9 +46,9 @@ def start_rerun(visit: PageRequest) -> Response:
     request_id = request.form.get("request", "")[:200] or uuid4().hex
     revision = request.form.get("revision", 0, type=int)
     reruns = Reruns.on(visit.context.service)
-    start = reruns.rerun if wants_followers() else reruns.rerun_without_followers
+    followers = wants_followers()
     try:
-        started = retry_once(lambda: start(_run_id(visit), steps, visit.by, request_id, revision))
+        started = retry_once(lambda: reruns.rerun(_run_id(visit), steps, visit.by, request_id, revision, followers))
     except AlreadyDone:
         raise
     except Rejected as error:

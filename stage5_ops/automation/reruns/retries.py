@@ -25,7 +25,7 @@ Age = tuple[str, float, int]
 """A run's job, its planned time or else its creation, and its number."""
 
 
-def retry_tasks(store: TaskStore, task_ids: Sequence[str], by: str, *, followers: bool = True) -> list[Answer]:
+def retry_tasks(store: TaskStore, task_ids: Sequence[str], by: str, followers: bool = True) -> list[Answer]:
     """Retry tasks, those of one job oldest first. The answers are in the order of `task_ids`."""
     tasks = list(store.get_many_or_errors(task_ids))
     runs = {task.task_id: run_of(task) for task in tasks if isinstance(task, Task) and task.job}
@@ -39,9 +39,7 @@ def retry_tasks(store: TaskStore, task_ids: Sequence[str], by: str, *, followers
     return [answers[at] for at in range(len(task_ids))]
 
 
-def retry_workflow(
-    store: TaskStore, stored: StoredWorkflow, by: str, bound: int = 0, *, followers: bool = True
-) -> Answer:
+def retry_workflow(store: TaskStore, stored: StoredWorkflow, by: str, bound: int = 0, followers: bool = True) -> Answer:
     """See `retry_failed`."""
     repeats = Repeats(store).of_retries([RunRef("workflow", stored.workflow_id)], followers=followers)
     answer = retry_failed(store, stored, by, bound=bound, followers=followers)

@@ -5,7 +5,6 @@ from flask import Response, request
 from common.domain.responses import LogPage
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
-from common.service import stage5
 from common.service.store_service import StoreService
 from stage4_api.api import output, requests
 from stage4_api.api.problems import task_not_found
@@ -41,9 +40,7 @@ def retry(visit: PageRequest) -> Response:
     task_id = _id(visit)
     if question := ask_before_retry(visit, RunRef("task", task_id)):
         return question
-    service = visit.context.service
-    retry_tasks = service.retry if wants_followers() else stage5.operations(service).retry_without_followers
-    (answer,) = retry_tasks([task_id], visit.by)
+    (answer,) = visit.context.service.retry([task_id], visit.by, wants_followers())
     return _done(visit, "retry", task_id, answer)
 
 

@@ -16,7 +16,6 @@ from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.tracing import acting_as
 from common.features.operations.declarations import role_of
-from common.service import stage5
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed
 from common.text.phrases import phrase
@@ -204,12 +203,11 @@ def retry_tasks(visit: PageRequest) -> Response:
     """Run the selected runs again, or first show what that would do."""
     service = visit.context.service
     alone = len(_selected()) == 1 and not request.form.get("all")
-    retry_workflow = service.retry_workflow if alone else service.retry_workflow_if_room
-    retry = service.retry
-    if not wants_followers():
-        retry = stage5.operations(service).retry_without_followers
-        retry_workflow = stage5.operations(service).retry_workflow_without_followers
-    act = _action(lambda ids: retry(ids, visit.by), lambda workflow_id: retry_workflow(workflow_id, visit.by))
+    followers = wants_followers()
+    act = _action(
+        lambda ids: service.retry(ids, visit.by, followers),
+        lambda workflow_id: service.retry_workflow(workflow_id, visit.by, followers, if_room=not alone),
+    )
     if alone and (question := ask_before_retry(visit, _selected()[0])):
         return question
     bulk = BulkRetry(visit, act)

@@ -6,7 +6,6 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.features.stage5.jobs.approval_reports import why_retry_waits
-from common.service import stage5
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
@@ -39,9 +38,7 @@ def retry(visit: PageRequest) -> Response:
     workflow_id = _id(visit)
     if question := ask_before_retry(visit, RunRef("workflow", workflow_id)):
         return question
-    service = visit.context.service
-    act = service.retry_workflow if wants_followers() else stage5.operations(service).retry_workflow_without_followers
-    answer = act(workflow_id, visit.by)
+    answer = visit.context.service.retry_workflow(workflow_id, visit.by, wants_followers())
     if answer is Answer.NOT_FOUND:
         raise _unknown(workflow_id)
     message = FlashMessage("workflow.retried") if answer.done else FlashMessage("workflow.nothing-failed", "note")

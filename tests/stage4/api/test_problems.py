@@ -32,7 +32,7 @@ class FailingService(StoreService):
     def cancel(self, task_ids: Sequence[str], by: str) -> list[Verdict]:
         return self._troubled(lambda: super(FailingService, self).cancel(task_ids, by))
 
-    def retry(self, task_ids: Sequence[str], by: str) -> list[Verdict]:
+    def retry(self, task_ids: Sequence[str], by: str, followers: bool = True) -> list[Verdict]:
         return self._troubled(lambda: super(FailingService, self).retry(task_ids, by))
 
     def get(self, task_id: str) -> Task | None:

@@ -53,7 +53,7 @@ def fill(backend: ConsoleBackend) -> list[str]:
     add_sample_schedules(backend)
     backend.agent(AGENT)
     backend.leases.set_unready(AGENT, BOOT, "can't write to the directory /var/lib/dts/work (DTS_WORK_DIR)")
-    backend.service.test_notification("n-1", "https://hooks.example.com/services/T0/B0", "api-1/mia")
+    backend.service.test_receiver("n-1", "https://hooks.example.com/services/T0/B0", {}, "api-1/mia")
     member = {"name": "scheduler-on-the-second-machine", "host": AGENT, "pid": 4211, "boot": "01JD2Q6Z8X" * 2}
     backend.service.around = {
         "letters": [LETTER],

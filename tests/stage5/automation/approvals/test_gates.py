@@ -67,7 +67,7 @@ def test_a_retry_behind_an_approval_asks_once(office: Nesting, way: str) -> None
         office.given(f"{run}.{step}", fails=step == "go")
 
     if way == "bulk":
-        office.backend.service.retry_workflow_if_room(run, "api-1/ann")
+        office.backend.service.retry_workflow(run, "api-1/ann", if_room=True)
     else:
         office.post("ann", f"tasks/{run}.go/retry" if way == "task" else f"workflows/{run}/retry")
 

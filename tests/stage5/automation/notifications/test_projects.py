@@ -154,12 +154,12 @@ def test_a_test_goes_to_all_receivers_of_the_project(
 ) -> None:
     add_projects(harness.store, "billing", notify=[{"url": chat.url}, {"url": receiver.url}])
     receiver.status = 500
-    team(harness, "billing").test_notification("T", "", "ann")
+    team(harness, "billing").test_receiver("T", "", {}, "ann")
     harness.notifies()
     result = team(harness, "billing").notification("T") or {}
     assert (len(chat.got), result["state"], result["error"]) == (1, "failed", "it answered 500")
     with pytest.raises(Rejected, match="dts project set shop --notify"):
-        team(harness, "shop").test_notification("U", "", "bob")
+        team(harness, "shop").test_receiver("U", "", {}, "bob")
 
 
 def test_projects_take_turns_in_planning(

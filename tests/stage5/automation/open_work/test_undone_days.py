@@ -134,7 +134,7 @@ def test_a_day_done_manually_during_a_pause_leaves_the_day_of_its_follower_visib
     nights.nightly("pay", params=DAY)
     nights.follower("mail", "pay", SAME_DAY, params=DAY)
     nights.leave_out("pay", MONDAY)
-    nights.finish(nights.jobs.run_job_without_followers("pay", {"day": MONDAY}, "ann")["taskId"])
+    nights.finish(nights.jobs.run_job("pay", {"day": MONDAY}, "ann", followers=False)["taskId"])
 
     nights.pauses.resume_jobs(["pay"], "", "ann")
 

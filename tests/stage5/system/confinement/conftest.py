@@ -142,7 +142,7 @@ class Teams(System):
         machine = Machine(self, agent)
         machine.ran(f"{name}-run", files(report=team.encode()), fails=True)
         machine.upload()
-        admin.test_notification(name, hook, by)
+        admin.test_receiver(name, hook, {}, by)
         joins = [token["tokenId"] for token in admin.list_join_tokens() if name in token["labels"].values()]
         return dict.fromkeys(("agent", "calendar", "name", "notification"), [name]) | {  # noqa: RUF024
             "task": [*tasks, f"{name}-run", f"{name}.a", f"{team}-release-run", f"{team}-steps-run.b"],

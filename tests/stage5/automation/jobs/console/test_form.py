@@ -89,8 +89,8 @@ def test_after_a_lost_answer_the_same_form_can_be_sent_again(
 ) -> None:
     run_job = StoreJobs.on(backend.service).run_job
 
-    def lose_answer(*given: Any) -> None:
-        run_job(*given)
+    def lose_answer(*given: Any, **named: Any) -> None:
+        run_job(*given, **named)
         raise Unanswered("no answer")
 
     with monkeypatch.context() as patch:

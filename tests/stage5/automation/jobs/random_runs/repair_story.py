@@ -1,6 +1,7 @@
 """Bad nights and outages of a daily payout, its follower and a sync, while people start work in every way."""
 
 from collections.abc import Sequence
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -16,7 +17,6 @@ from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.reruns.from_step.operations import Reruns
-from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.hosting.backup.store.hold import HoldControl
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, workflow
 from tests.stage5.automation.jobs.random_runs.clock import DAY
@@ -61,7 +61,6 @@ class RepairStory(Story):
         self.scan = ScheduleScan(cluster.store, TERM, cluster.clock)
         self.open_work = StoreOpenWork.on(cluster.service)
         self.repairs = StoreRepairs.on(cluster.service)
-        self.retries = StoreRetries.on(cluster.service)
         self.restart_service("")
         self.ready: list[str] = []
         self.listed: dict[Work, str] = {}
@@ -259,7 +258,7 @@ class RepairStory(Story):
         followers = self.choose_followers()
         repeated = self.ledger.repeated(work, followers=followers)
         is_new = not any(run.work.day == work.day for run in self.ledger.runs.values())
-        start = self.cluster.jobs.run_job if followers else self.cluster.jobs.run_job_without_followers
+        start = partial(self.cluster.jobs.run_job, followers=followers)
         started = start(work.job, {"day": work.day} if work.day else {}, ANN, run_id=f"hand{len(self.ledger.runs)}")
         repeats = [repeat for repeat in started.get("repeats", ()) if repeat["state"] in ("done", "running")]
         assert not (is_new and repeats), "a first run is warned of an earlier one"
@@ -277,8 +276,7 @@ class RepairStory(Story):
     def submit_again(self, old: Run) -> None:
         followers = self.choose_followers()
         repeated = self.ledger.repeated(old.work, followers=followers)
-        submit = self.cluster.service.repeat_workflow if followers else self.retries.repeat_workflow_without_followers
-        submit(old.id, ANN)
+        self.cluster.service.repeat_workflow(old.id, ANN, followers)
         self.enter_run_by_hand(repeated, followers=followers)
 
     def choose_followers(self) -> bool:
@@ -303,7 +301,7 @@ class RepairStory(Story):
         repeated = self.ledger.repeated(old.work, followers=followers)
         reruns = Reruns.on(self.cluster.service)
         try:
-            (reruns.rerun if followers else reruns.rerun_without_followers)(old.id, ["write"], ANN)
+            reruns.rerun(old.id, ["write"], ANN, followers=followers)
         except InvalidWorkflow as refusal:
             self.note(str(refusal))
             assert old.work in [run.work for run in self.ledger.with_state("unfinished")], "a refusal has no reason"
@@ -322,9 +320,9 @@ class RepairStory(Story):
         if followers:
             self.cluster.retry(target)
         elif self.cluster.is_workflow(target):
-            self.retries.retry_workflow_without_followers(target, ANN)
+            self.cluster.service.retry_workflow(target, ANN, followers=False)
         else:
-            self.retries.retry_without_followers([target], ANN)
+            self.cluster.service.retry([target], ANN, followers=False)
         self.check_names(self.cluster.repeats(target), repeated)
         self.ledger.retries(run)
 

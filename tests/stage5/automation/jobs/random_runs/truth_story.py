@@ -204,7 +204,7 @@ class TruthStory(JudgedPayout):
 
     def run_by_hand(self, line: Line, *, may_insist: bool = True) -> None:
         params = line._asdict() | self.random.choice(({}, {"batch": 5}))
-        run = self.random.choice((self.cluster.jobs.run_job, self.cluster.jobs.run_job_without_followers))
+        run = partial(self.cluster.jobs.run_job, followers=self.random.choice((True, False)))
         run_id = f"hand{self.random.randrange(10**6)}"
         self.note(f"{run_id} {params}")
         self.attempt(line, partial(run, JOB, params, ANN, run_id=run_id), may_insist=may_insist)
