@@ -18,7 +18,6 @@ from common.domain.parsing.validation import in_step, similar_fields, spelling_a
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task_fields import (
-    FIRST,
     MAX_ARGUMENTS,
     MAX_CHARACTER_BYTES,
     MAX_TIMEOUT,
@@ -48,10 +47,10 @@ MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
 """Don't change its lists and dicts."""
-_NEWER_FIELDS = {name for name, since in DECLARED.items() if since.version != FIRST.version}
-"""The fields that were added after the first release."""
-_values_of_newer_fields = itemgetter(*_NEWER_FIELDS)
-_NEWER_DEFAULTS = _values_of_newer_fields(DEFAULTS)
+_OMITTED_FIELDS = {name for name, rules in DECLARED.items() if not rules.basic}
+"""The fields that a digest has only if they are set."""
+_values_of_omitted_fields = itemgetter(*_OMITTED_FIELDS)
+_OMITTED_DEFAULTS = _values_of_omitted_fields(DEFAULTS)
 CONTENT_OR_HTTP: dict[str, Any] = {"if": {"required": ["http"]}, "else": {"required": ["content"]}}
 """A part of the JSON schema of tasks."""
 _REQUEST_FIELDS = {"task_id", "request_id", "project"}
@@ -68,19 +67,18 @@ def _add_description(schema: dict[str, Any], model: type) -> None:
 
 
 class TaskSpec(AllFields):
-    """The fields of a task. task_fields.py has the first ones; task_options.py and the features add the others."""
+    """The fields of a task. task_fields.py has the basic ones; task_options.py and the features add the others."""
 
     model_config = ConfigDict(json_schema_extra=_add_description)
 
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
         values = self.__dict__
-        # Fields that were added after the first release are omitted if they have their defaults, so that the digests
-        # of older releases still match.
-        omitted = _NEWER_FIELDS
+        # Most fields are omitted if they have their defaults, so that a new field changes no stored digest.
+        omitted = _OMITTED_FIELDS
         # Most tasks set none of them, which one comparison shows.
-        if _values_of_newer_fields(values) != _NEWER_DEFAULTS:
-            omitted = {name for name in _NEWER_FIELDS if values[name] == DEFAULTS[name]}
+        if _values_of_omitted_fields(values) != _OMITTED_DEFAULTS:
+            omitted = {name for name in _OMITTED_FIELDS if values[name] == DEFAULTS[name]}
         # Use the serializer of TaskSpec even for a Submission, so that only the task's own fields count.
         body = TaskSpec.__pydantic_serializer__.to_json(self, exclude=omitted | _REQUEST_FIELDS)
         # Hash the default output limit as 1 MiB, its value in older releases, so that their digests still match.

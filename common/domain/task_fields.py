@@ -1,4 +1,4 @@
-"""The first fields of a task (F-API-01), and how further ones are declared. Import them from common.domain.task."""
+"""The basic fields of a task (F-API-01), and how further ones are declared. Import them from common.domain.task."""
 
 import json
 from collections.abc import Iterable
@@ -40,15 +40,13 @@ class BadItem(ValueError):
         self.number = number
 
 
-@dataclass(frozen=True, slots=True)
-class Since:
-    """Declares a field of a task, as in `cwd: Annotated[str, Since("0.2.0")] = ""`. Each new field needs one.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FieldRules:
+    """Declares a field of a task, as in `cwd: Annotated[str, FieldRules()] = ""`. Each new field needs this.
 
     How the field is stored, digested, placed and inherited follows from this and from its type.
     """
 
-    version: str
-    """The release that added it. Digests omit such a field while it has its default, so old digests stay valid."""
     stage: Literal[1, 5] = 1
     """With 5, earlier stages refuse it.
 
@@ -58,14 +56,19 @@ class Since:
     """Who must know it. The leader chooses only such agents, and a task is refused until all servers know it."""
     child: Literal["refused", "free", "inherited"] = "refused"
     """Whether a task that another task submits may set it, or gets its parent's value (dts_client.inheritance)."""
+    basic: bool = False
+    """Whether every agent knows it, and every digest has it. Never set it for a new field.
+
+    Digests omit any other field while it has its default, so stored digests stay valid when a field is added.
+    """
 
 
-FIRST = Since("0.1.0", child="free")
-_FIRST_FIELDS = dict.fromkeys((
+_BASIC = FieldRules(basic=True, child="free")
+_BASIC_FIELDS = dict.fromkeys((
     "name", "type", "content", "args", "env", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff",
     "output_limit", "on_agent_lost", "strategy", "tags", "priority", "start_at", "delay", "start_by", "start_within",
     "memory", "processes",
-), FIRST)  # fmt: skip
+), _BASIC)  # fmt: skip
 """Only these fields need no declaration."""
 
 
@@ -91,7 +94,7 @@ class BaseFields(BaseModel):
     type: TypeName = "SHELL"
     content: str | Annotated[list[str], Field(max_length=MAX_ARGUMENTS)] = ""
     args: list[Any] = Field(default_factory=list, max_length=MAX_ARGUMENTS)
-    kwargs: Annotated[dict[str, Any], Since("0.2.0", read_by="nobody", child="free")] = Field(
+    kwargs: Annotated[dict[str, Any], FieldRules(read_by="nobody", child="free")] = Field(
         default_factory=dict, max_length=1000
     )
     env: dict[EnvName, str] = Field(default_factory=dict, max_length=1000)
@@ -101,7 +104,7 @@ class BaseFields(BaseModel):
     max_retry_delay: float | None = Field(default=None, ge=0, le=86_400)
     backoff: Literal["exponential", "fixed"] = "exponential"
     output_limit: int = Field(default=OUTPUT_LIMIT, ge=1024, le=LARGEST_OUTPUT)
-    output_encoding: Annotated[Encoding, Since("0.2.0", read_by="agents", child="free")] = ""
+    output_encoding: Annotated[Encoding, FieldRules(read_by="agents", child="free")] = ""
     on_agent_lost: Literal["requeue", "fail", "wait"] = "requeue"
 
     @field_validator("content")
@@ -192,16 +195,16 @@ class BaseFields(BaseModel):
         return spec
 
 
-def declarations(model: type[BaseFields]) -> dict[str, Since]:
+def declarations(model: type[BaseFields]) -> dict[str, FieldRules]:
     """Return the declaration of each field, by its name in Python."""
     fields = model.model_fields
-    declared = dict(_FIRST_FIELDS)
+    declared = dict(_BASIC_FIELDS)
     for name, info in fields.items():
         for annotation in info.metadata:
-            if isinstance(annotation, Since):
+            if isinstance(annotation, FieldRules):
                 declared[name] = annotation
         if name not in declared:
-            raise TypeError(f'{name}: declare this field of a task as `Annotated[its whole type, Since("VERSION")]`')
+            raise TypeError(f"{name}: declare this field of a task as `Annotated[its whole type, FieldRules()]`")
     return {name: declared[name] for name in fields}
 
 

@@ -6,7 +6,7 @@ from pydantic import Field, field_validator
 
 from common.domain.parsing.field_types import HIGHEST, MAX_DELAY, USUAL, Directory, Instant, Memory, text_encoding
 from common.domain.parsing.names import LabelName, LabelValue, StrategyName, TagName, TagValue, TaskId
-from common.domain.task_fields import MAX_ARGUMENTS, BadItem, BaseFields, Since, in_field, sorted_by_key
+from common.domain.task_fields import MAX_ARGUMENTS, BadItem, BaseFields, FieldRules, in_field, sorted_by_key
 from common.domain.task_limits import CALL
 from common.text.phrases import phrase
 from dts_client.task_rules import FAILURE_WITHOUT_NEEDS, is_exception_name
@@ -18,7 +18,7 @@ class PlacementFields(BaseFields):
     Tasks with a higher `priority` start first, but their advantage is limited. `tags` are for finding tasks.
     """
 
-    labels: Annotated[dict[LabelName, LabelValue], Since("0.1.0", child="inherited")] = Field(
+    labels: Annotated[dict[LabelName, LabelValue], FieldRules(basic=True, child="inherited")] = Field(
         default_factory=dict, max_length=20
     )
     strategy: StrategyName = ""
@@ -72,8 +72,8 @@ class ProcessFields(BaseFields):
 
     memory: Memory | None = None
     processes: int | None = Field(default=None, ge=1, le=1_000_000)
-    cwd: Annotated[Directory | None, Since("0.2.0", read_by="agents", child="free")] = None
-    script_encoding: Annotated[str, Since("0.2.0", read_by="agents", child="free")] = Field(default="", max_length=40)
+    cwd: Annotated[Directory | None, FieldRules(read_by="agents", child="free")] = None
+    script_encoding: Annotated[str, FieldRules(read_by="agents", child="free")] = Field(default="", max_length=40)
 
     def _check(self) -> None:
         super()._check()
@@ -97,12 +97,12 @@ class NeedsFields(BaseFields):
     """
 
     limits: Annotated[
-        dict[TagName, Annotated[int, Field(ge=1, le=1_000_000)]], Since("0.2.0", read_by="agents", child="free")
+        dict[TagName, Annotated[int, Field(ge=1, le=1_000_000)]], FieldRules(read_by="agents", child="free")
     ] = Field(default_factory=dict, max_length=10)
-    needs: Annotated[list[TaskId], Since("0.2.0", read_by="agents", child="free")] = Field(
+    needs: Annotated[list[TaskId], FieldRules(read_by="agents", child="free")] = Field(
         default_factory=list, max_length=1000
     )
-    when: Annotated[Literal["success", "failure", "always"], Since("0.2.0", read_by="nobody", child="free")] = "success"
+    when: Annotated[Literal["success", "failure", "always"], FieldRules(read_by="nobody", child="free")] = "success"
 
     _sorted_limits = field_validator("limits")(sorted_by_key)
 
@@ -124,7 +124,7 @@ class NeedsFields(BaseFields):
 class ReuseFields(BaseFields):
     """With `reuse`, a CALL task runs in a long-lived worker process instead of a process of its own."""
 
-    reuse: Annotated[bool, Since("0.5.0", child="free")] = False
+    reuse: Annotated[bool, FieldRules(child="free")] = False
 
 
 class CallFields(ReuseFields):
@@ -133,11 +133,11 @@ class CallFields(ReuseFields):
     `encoded` has the positions and names of the arguments in which the client has marked values like UUIDs.
     """
 
-    retry_on: Annotated[list[Annotated[str, Field(max_length=200)]], Since("0.7.0", child="free")] = Field(
+    retry_on: Annotated[list[Annotated[str, Field(max_length=200)]], FieldRules(child="free")] = Field(
         default_factory=list, max_length=50
     )
     encoded: Annotated[
-        list[Annotated[int, Field(ge=0)] | Annotated[str, Field(max_length=200)]], Since("0.13.0", child="free")
+        list[Annotated[int, Field(ge=0)] | Annotated[str, Field(max_length=200)]], FieldRules(child="free")
     ] = Field(default_factory=list, max_length=MAX_ARGUMENTS + 1000)
 
     @field_validator("retry_on")

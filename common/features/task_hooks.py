@@ -52,12 +52,12 @@ class AllFields(
 
 
 DECLARED = declarations(AllFields)
-CHILD_RULES = {to_camel(name): since.child for name, since in DECLARED.items()}
+CHILD_RULES = {to_camel(name): rules.child for name, rules in DECLARED.items()}
 STAGE_5_FIELDS: Mapping[str, Callable[[AllFields], object]] = {
     **{
         to_camel(name): attrgetter(name)
-        for name, since in DECLARED.items()
-        if since.stage == 5 and since.read_by != "servers"
+        for name, rules in DECLARED.items()
+        if rules.stage == 5 and rules.read_by != "servers"
     },
     **STAGE_5_VALUES,
 }

@@ -37,5 +37,5 @@ PINNED: dict[str, Submission | Workflow | Schedule | Job] = {
 
 @pytest.mark.parametrize("digest", PINNED)
 def test_a_digest_is_as_released(digest: str) -> None:
-    """If this fails: a new field lacks its `Since`, or the order of the fields has changed."""
+    """If this fails: a new field lacks its `FieldRules`, or the order of the fields has changed."""
     assert PINNED[digest].digest() == digest

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Annotated, Any
 
-from common.domain.task_fields import BaseFields, Since
+from common.domain.task_fields import BaseFields, FieldRules
 from common.features.notifications.receivers import HIDDEN, NotifyField, NotifyValue, is_hidden, list_receivers
 
 HIDDEN_URL = f"the URL ends with /{HIDDEN}, as viewers see it: write it again, or read it with an operator's token"
@@ -12,7 +12,7 @@ HIDDEN_URL = f"the URL ends with /{HIDDEN}, as viewers see it: write it again, o
 class NotifyFields(BaseFields):
     """`notify` says who is notified when the task fails."""
 
-    notify: Annotated[NotifyField | None, Since("0.2.0", read_by="agents", child="inherited")] = None
+    notify: Annotated[NotifyField | None, FieldRules(read_by="agents", child="inherited")] = None
 
 
 def check_not_hidden(notify: NotifyValue | None) -> NotifyValue | None:

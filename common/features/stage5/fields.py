@@ -16,7 +16,7 @@ from common.domain.parsing.names import (
     UserName,
 )
 from common.domain.parsing.validation import BadField, checking
-from common.domain.task_fields import BaseFields, Since, in_field, sorted_by_key
+from common.domain.task_fields import BaseFields, FieldRules, in_field, sorted_by_key
 from common.domain.task_limits import CALL
 from common.features.stage5.files import BundleId
 from common.features.stage5.http_call import HttpField
@@ -44,11 +44,11 @@ class AccessFields(BaseFields):
     These map variables to the names of secrets: the variable gets the value, or the path of a private file with it.
     """
 
-    user: Annotated[UserName, Since("0.4.0", stage=5, child="inherited")] = ""
-    secrets: Annotated[dict[EnvName, SecretName], Since("0.4.0", stage=5, child="inherited")] = Field(
+    user: Annotated[UserName, FieldRules(stage=5, child="inherited")] = ""
+    secrets: Annotated[dict[EnvName, SecretName], FieldRules(stage=5, child="inherited")] = Field(
         default_factory=dict, max_length=50
     )
-    secret_files: Annotated[dict[EnvName, SecretName], Since("0.4.0", stage=5, child="inherited")] = Field(
+    secret_files: Annotated[dict[EnvName, SecretName], FieldRules(stage=5, child="inherited")] = Field(
         default_factory=dict, max_length=50
     )
 
@@ -87,14 +87,14 @@ class ServerFields(BaseFields):
     - `rates` maps keys to rates like "10/m". Attempts of tasks with the same key start evenly spaced, at most so often.
     """
 
-    dependencies: Annotated[Literal["inline", "project"] | None, Since("0.5.0", stage=5, child="free")] = None
-    late_after: Annotated[LateAfter | None, Since("0.5.0", stage=5, read_by="servers", child="free")] = None
-    sandbox: Annotated[bool, Since("0.6.0", stage=5, child="inherited")] = False
-    max_lost: Annotated[int | None, Since("0.6.0", stage=5, child="free")] = Field(default=None, ge=1, le=1000)
-    files: Annotated[BundleId, Since("0.6.0", stage=5, child="inherited")] = ""
-    submits: Annotated[bool, Since("0.13.0", stage=5, child="free")] = False
-    returns: Annotated[Literal["json", "text", "lines"] | None, Since("0.7.0", stage=5, child="free")] = None
-    rates: Annotated[dict[TagName, RateText], Since("0.19.0", stage=5, child="free")] = Field(
+    dependencies: Annotated[Literal["inline", "project"] | None, FieldRules(stage=5, child="free")] = None
+    late_after: Annotated[LateAfter | None, FieldRules(stage=5, read_by="servers", child="free")] = None
+    sandbox: Annotated[bool, FieldRules(stage=5, child="inherited")] = False
+    max_lost: Annotated[int | None, FieldRules(stage=5, child="free")] = Field(default=None, ge=1, le=1000)
+    files: Annotated[BundleId, FieldRules(stage=5, child="inherited")] = ""
+    submits: Annotated[bool, FieldRules(stage=5, child="free")] = False
+    returns: Annotated[Literal["json", "text", "lines"] | None, FieldRules(stage=5, child="free")] = None
+    rates: Annotated[dict[TagName, RateText], FieldRules(stage=5, child="free")] = Field(
         default_factory=dict, max_length=10
     )
 
@@ -126,7 +126,7 @@ class ServerFields(BaseFields):
 class HttpFields(BaseFields):
     """In stage 5, a task can have `http` instead of `content`. It then calls a URL from its agent's machine."""
 
-    http: Annotated[HttpField | None, Since("0.21.0", stage=5, child="free")] = None
+    http: Annotated[HttpField | None, FieldRules(stage=5, child="free")] = None
 
     def _check_content(self) -> None:
         if self.http:

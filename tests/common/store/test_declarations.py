@@ -8,7 +8,7 @@ from pydantic import create_model
 from pydantic.fields import FieldInfo
 
 from common.domain.task import TaskSpec
-from common.domain.task_fields import Since, declarations
+from common.domain.task_fields import FieldRules, declarations
 from common.store.stored_types import stored_type
 
 
@@ -32,7 +32,7 @@ def test_the_stored_type_follows_from_the_declaration(kind: Any, default: object
     assert stored_type("nice", FieldInfo.from_annotated_attribute(kind, default)) is stored
 
 
-@pytest.mark.parametrize("kind", [int, Annotated[int, Since], Annotated[int, Since("1.0.0")] | None])
-def test_a_field_without_its_version_is_refused(kind: Any) -> None:
+@pytest.mark.parametrize("kind", [int, Annotated[int, FieldRules], Annotated[int, FieldRules()] | None])
+def test_a_field_without_its_rules_is_refused(kind: Any) -> None:
     with pytest.raises(TypeError, match="nice: declare"):
         declarations(create_model("Newer", __base__=TaskSpec, nice=(kind, 0)))
