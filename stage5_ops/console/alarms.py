@@ -38,7 +38,7 @@ class Alarm:
 def banner_alarms(seen: FullOverview) -> Sequence[Alarm]:
     """Return the problems in an overview that are not silenced; the most important first."""
     if "problems" not in seen:
-        return [Alarm("old-managers", "", path="/system")] if seen.get("managers") else []
+        return []
     return [_alarm(problem) for problem in seen["problems"]["problems"] if not problem["silencedUntil"]]
 
 

@@ -45,7 +45,7 @@ class PageVersions:
         try:
             return encode_json(self._service.audit_page(AuditQuery(), 1)[0])
         except DtsError:
-            # Task-managers of an earlier version have no audit log.
+            # The other parts of the mark are useful without it.
             return None
 
 

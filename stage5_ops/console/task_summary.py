@@ -62,7 +62,7 @@ def reason(said: Mapping[str, Any], words: Catalogue) -> str:
     if name == "EXIT_CODE" and said.get("exitCode") is not None:
         return words("reason.EXIT_CODE", code=said["exitCode"])
     if name == "EXECUTOR_ERROR" and (said.get("workflowId") or ("agent" in said and not said["agent"])):
-        # A step with items or a child run is stored with this reason, because older versions can't read a new one.
+        # A step with items or a child run that has failed is stored with this reason too.
         return words("runpage.task-failed")
     return words.get(f"reason.{name}", str(name))
 

@@ -29,7 +29,7 @@ def session_id(digest: str) -> str:
 
 
 def guarded(fields: Fields) -> Fields:
-    """Mark a role that holds only in projects, so that an older API refuses the session. Changes `fields`."""
+    """Add the prefix IN_PROJECTS to a role that holds only in projects. Changes `fields`."""
     if "roles" in fields:
         fields["role"] = IN_PROJECTS + fields["role"]
     return fields

@@ -38,7 +38,7 @@ class GatewayBackend:
         self.leases = self.renewals = leases
         self.timing = leases.timing
         self.takes_results = False
-        """Whether a request to start may bring results, according to the server's last answer."""
+        """Whether a request to start may bring results. After a failure, one without results must succeed first."""
 
     def start(self, attempts: Sequence[Attempt], agent: str, boot: str) -> list[tuple[Answer, dict[str, Any]]]:
         """Ask for permission to start attempts. `decode` reads the tasks in the answers."""
@@ -55,7 +55,7 @@ class GatewayBackend:
             request = protocol.StartRequest(boot=boot, attempts=asked, confirm=confirm)
             answer = _ask(self._client, protocol.START, request)
             grants += read_grants(answer)
-            self.takes_results = answer.ends is not None
+            self.takes_results = not confirm
         return grants
 
     def decode(self, document: dict[str, Any]) -> Task:

@@ -118,9 +118,8 @@ class GatewayLeases:
         self._seconds, self._renew_every = answer.seconds, min(answer.renew_every, answer.seconds / 2)
         self._renewed_at, self._unready_sent = sent, unready
         self.output_every = answer.output_every
-        if answer.servers is not None:
-            self._several_servers = len(answer.servers) > 1
-            self.on_servers(answer.servers)
+        self._several_servers = len(answer.servers) > 1
+        self.on_servers(answer.servers)
 
     def _time_left(self) -> float:
         """Return the time limit of a renewal: generous, but over before the fence's deadline."""

@@ -173,10 +173,10 @@ class LeaseAnswer(Model):
     labels: dict[str, str]
     seconds: float
     renew_every: float
-    output_every: float = 0.0
-    """For how long output may wait at the agent, unless it is `watched`. Earlier servers leave it out."""
-    servers: list[str] | None = None
-    """The URLs of all servers that have one. Servers before version 0.11.0 leave it out."""
+    output_every: float
+    """For how long output may wait at the agent, unless it is `watched`."""
+    servers: list[str]
+    """The URLs of all servers that have one."""
 
 
 class Beat(Model):
@@ -211,8 +211,8 @@ class RenewAnswer(Model):
 
     seconds: float
     renew_every: float
-    output_every: float = 0.0
-    servers: list[str] | None = None
+    output_every: float
+    servers: list[str]
 
 
 class ReleaseRequest(Model):
@@ -425,9 +425,9 @@ class StartAnswer(Model):
     grants: list[Grant]
     """One for each attempt, in their order."""
     ends: list[str] | None = None
-    """As in a ReportAnswer. None with `confirm`, and from servers before 0.7.0, which ignore results."""
+    """As in a ReportAnswer. None with `confirm`."""
     needed: list[SharedNeeds] = Field(default_factory=list)
-    """For a task that is not listed, the agent asks with NEEDS. Servers before 0.21.0 list none."""
+    """For a task that is not listed, the agent asks with NEEDS."""
 
 
 class ReportRequest(Model):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from flask import Response, request
 
-from common.domain.errors import DtsError, Unavailable
+from common.domain.errors import CorruptTask, Unavailable
 from common.features.operations.declarations import Document, role_of
 from common.features.workflows.answers import StepDocument
 from stage4_api.api.requests import RawLog, parse_path, parse_query
@@ -20,8 +20,7 @@ def files_of_task(visit: PageRequest, task_id: str, attempt: int) -> Artifacts |
         return StoreArtifacts.on(visit.context.service).artifacts(task_id, attempt) if attempt else None
     except Unavailable:
         return {"state": "away"}
-    except DtsError:
-        # Task-managers of an earlier version.
+    except CorruptTask:
         return None
 
 
@@ -32,7 +31,7 @@ def files_of_workflow(visit: PageRequest, tasks: Sequence[StepDocument]) -> Sequ
         found = StoreArtifacts.on(visit.context.service).artifacts_of(list(names)) if names else []
     except Unavailable:
         return None
-    except DtsError:
+    except CorruptTask:
         return []
     return [{**listing, "name": names[listing["taskId"]]} for listing in found]
 

@@ -1,13 +1,11 @@
 """Converts the output of tasks to HTML, with colours, and with progress bars as one line."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from markupsafe import Markup
 
 from common.domain.responses import LogPage
 from common.text.terminal import PLAIN, LineRenderer, Style, StyledText
-from stage4_api.api.output import Position
 from stage5_ops.console.formats import escape_character, show_invisible
 
 ENCODINGS = ("utf-8", "gbk", "big5", "shift_jis", "euc-kr", "latin-1", "cp1252", "utf-16-le")
@@ -20,29 +18,11 @@ _COLOURS = (
 """The 16 colours in console.css, as red, green and blue. Other colours are replaced by the nearest of these."""
 
 
-class LiveOutputRenderer:
-    """Converts a task's output for the live page: the finished lines, and the unfinished one."""
-
-    def __init__(self) -> None:
-        self._lines, self._attempt, self._begun = LineRenderer(escape_character), 0, 0
-
-    def __call__(self, at: Position, page: LogPage) -> tuple[Position, Mapping[str, Any]]:
-        """Implements stage4_api.api.output.Form. After a broken connection, the unfinished line is sent again."""
-        if at.attempt != self._attempt:
-            self._lines, self._attempt, self._begun = LineRenderer(escape_character), at.attempt, at.offset
-        ended = self._lines.feed(page.text, last=bool(page.complete))
-        if b"\n" in page.data:
-            self._begun = at.offset + page.data.rfind(b"\n") + 1
-        update = {"attempt": at.attempt, "lines": html(ended, ended=True), "open": html([self._lines.open_line])}
-        return Position(at.attempt, self._begun), update
-
-
-def render_output(page: LogPage, *, goes_on: bool) -> tuple[Markup, Markup, int]:
-    """Return the finished lines of the output, the unfinished one, and the offset at which a stream must continue."""
+def render_output(page: LogPage) -> Markup:
+    """Return the output as HTML, including its unfinished last line."""
     lines = LineRenderer(escape_character)
     ended = lines.feed(page.text, last=True)
-    begun = page.offset + page.data.rfind(b"\n") + 1
-    return html(ended, ended=True), html([lines.open_line]), begun if goes_on else page.next_offset
+    return html(ended, ended=True) + html([lines.open_line])
 
 
 def html(lines: Sequence[Sequence[StyledText]], *, ended: bool = False) -> Markup:

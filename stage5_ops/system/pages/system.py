@@ -77,5 +77,4 @@ def live_destinations(traffic: list[Destination]) -> list[Destination]:
 
 PAGES = [
     PageRoute("GET", "/system", role_of(StoreService.overview), show_system),
-    PageRoute("GET", "/bus", role_of(StoreService.overview), show_system),
 ]

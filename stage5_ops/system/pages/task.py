@@ -14,7 +14,6 @@ from stage5_ops.automation.jobs.console.questions import ask_before_retry, opera
 from stage5_ops.automation.repairs.closing_pages import after_cancel
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.system.pages.output_html import LiveOutputRenderer
 from stage5_ops.system.pages.output_pieces import PIECE, as_piece, stored_events
 from stage5_ops.system.pages.run import show_task as show
 
@@ -45,13 +44,10 @@ def retry(visit: PageRequest) -> Response:
 
 
 def stream(visit: PageRequest) -> Response:
-    """Follow the task's output from a position. Pages of older versions name none, and get HTML lines."""
+    """Follow the task's output from a position."""
     query = parse_query(requests.StreamLog, request.args)
     asked = Request({"taskId": _id(visit)}, query, None, request.headers, visit.by)
-    if "position" in request.args:
-        response = output.stream_log(visit.context, asked, as_piece, by_position=True)
-    else:
-        response = output.stream_log(visit.context, asked, LiveOutputRenderer())
+    response = output.stream_log(visit.context, asked, as_piece, by_position=True)
     return output.end_with_session(response, visit.console.access.logins, visit.session.secret)
 
 

@@ -66,8 +66,7 @@ def _newest_output(visit: PageRequest, task_id: str, attempt: int) -> LogPage:
 def _last_lines(page: LogPage | None) -> Markup:
     if page is None or LIVE in request.headers:
         return Markup()
-    lines, open_line, _ = render_output(page, goes_on=False)
-    return lines + open_line
+    return render_output(page)
 
 
 def _attempt(task: TaskDocument) -> int:

@@ -65,7 +65,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     In a pipe the columns are: id, since, silenced until, summary, what to do.
 
     \b
-    Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is too old, or not of stage 5 ·
+    Exit codes: 0 no problems · 1 problems, also silenced ones · 2 the server is not of stage 5 ·
     4 not allowed · 5 no server
     """
     from dts_tools.cli.connection import local_stage
@@ -183,15 +183,11 @@ def _with_local_advice(found: Mapping[str, Any]) -> Mapping[str, Any]:
 def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
     """Return None if they can't be read. That must not hide the problems, which may be the reason."""
     from dts_client.errors import DtsError
-    from dts_client.http import Refused
     from dts_client.problems import PATH
 
     try:
         return list(connection.http.ask("GET", f"{PATH}/failing-jobs")["failing"])
     except DtsError as error:
-        if isinstance(error, Refused) and error.code == "NOT_FOUND":
-            # The server is older than this command.
-            return []
         print_note(f"warning: the failing jobs can't be listed: {error}")
         return None
 
@@ -259,7 +255,7 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
     except Refused as refused:
         if refused.code != "NOT_FOUND" or isinstance(refused, Misdirected):
             raise
-        advice = "on stage 4, use `dts doctor`; otherwise upgrade it to a `dts server` newer than 0.5.0"
+        advice = "that needs `dts server` or stage 5. On stage 4, use `dts doctor`"
         raise WrongInput(f"this API can't list problems: {advice}") from None
 
 

@@ -46,7 +46,7 @@ class Recipient:
     """Only for a problem of the server: the project whose work names this receiver, if the server has projects."""
 
     def document(self) -> dict[str, Any]:
-        # Task-managers of 0.11.0 refuse a field that they don't know.
+        # The stored form has `project` only if it is set.
         return {name: value for name, value in asdict(self).items() if value or name != "project"}
 
     @property

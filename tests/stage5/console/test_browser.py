@@ -179,7 +179,7 @@ def test_a_keyboard_and_a_screen_reader_are_sufficient(page: Page, backend: Cons
     page.press(Keys.TAB)
     assert page.run("return document.querySelector('main').contains(document.activeElement)")
     assert page.run("return getComputedStyle(document.activeElement).outlineStyle") != "none"
-    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters"):
+    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/dead-letters"):
         page.open(path)
         tree = page.chrome.execute_cdp_cmd("Accessibility.getFullAXTree", {})["nodes"]
         seen = [(one["role"]["value"], one.get("name", {}).get("value", "")) for one in tree if "role" in one]

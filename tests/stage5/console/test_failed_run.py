@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 from redis import Redis
 
-from common.domain.errors import UnknownMethod
+from common.domain.errors import CorruptTask
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.automation.jobs.flows.stepped import Flows
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend
@@ -100,9 +100,9 @@ def test_a_retry_ends_the_mark(flows: Flows, browser: Browser) -> None:
     assert badges(browser, run) == ["Success", "Retried"]
 
 
-def test_the_page_opens_with_older_task_managers(flows: Flows, browser: Browser) -> None:
+def test_the_page_opens_if_the_rollbacks_cannot_be_read(flows: Flows, browser: Browser) -> None:
     run = play(flows, RELEASE, "deploy.1")
-    with patch("stage5_ops.automation.jobs.console.rollbacks._has_undone", side_effect=UnknownMethod("is_rolled_back")):
+    with patch("stage5_ops.automation.jobs.console.rollbacks._has_undone", side_effect=CorruptTask("damaged")):
         assert badges(browser, run) == ["Failed"]
 
 

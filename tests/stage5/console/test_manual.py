@@ -28,8 +28,7 @@ def test_the_menu_leads_to_every_page(browser: Browser) -> None:
     assert '<article class="card manual" lang="zh-CN">' in browser.get("/manual/guide.zh-CN").text
 
 
-def test_an_old_name_works_and_other_files_are_not_served(browser: Browser) -> None:
-    assert "NoLeader" in browser.get("/manual/monitoring").text
+def test_other_files_are_not_served(browser: Browser) -> None:
     assert {browser.get(f"/manual/{name}").status for name in ("nothing", "LICENSE", "site.yml")} == {404}
 
 

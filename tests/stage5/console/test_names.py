@@ -26,7 +26,6 @@ pytestmark = pytest.mark.long
 INTERNAL = re.compile(r".{0,40}(?:api-1/|\d{8}T\d{6}Z|(?i:task-manager)|任务管理器).{0,20}")
 NOT_FOR_USERS = (
     "/system",
-    "/bus",
     "/runbooks",
     "/manual",
     "/troubleshooting",

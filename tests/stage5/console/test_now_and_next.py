@@ -11,7 +11,7 @@ from common.domain.progress import ProgressUpdate
 from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from common.text.timestamps import from_ms
-from stage5_ops.history.runs import day, planned, running
+from stage5_ops.history.runs import planned, running
 from stage5_ops.history.runs.operations import StoreRuns
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, play, put, start
 from tests.stage5.automation.jobs.flows.stepped import Flows
@@ -154,16 +154,3 @@ def test_failures_with_one_cause_take_one_row_and_hide_no_other(browser: Browser
     assert re.search("13 with the same error .* db1 refused .* other #1 .* mute #1 .* silent #1", closed)
     assert closed.count("exit code 1") == 4
     assert not card(page, "failing")
-
-
-def test_a_server_that_does_not_report_what_runs_is_not_called_idle(
-    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    put(backend, "release", RELEASE)
-    backend.run(start(backend, "release", version="1") + ".build")
-    older = dict(StoreRuns.on(backend.service).runs_of_day(1))
-    del older["running"]
-    monkeypatch.setattr(day.DayReader, "read", lambda *_: older)
-    page = browser.get("/").text
-    assert "release #1 · Running" in card(page, "timeline")
-    assert not card(page, "running")

@@ -5,7 +5,6 @@ import re
 import pytest
 from selenium.webdriver import Chrome, Keys
 
-from common.domain.errors import UnknownMethod
 from common.domain.status import Status
 from common.features.workflows.workflow import Workflow
 from common.text.timestamps import from_ms
@@ -206,24 +205,6 @@ def test_an_approval_waits_only_for_those_who_may_decide(
         browser.log_in(token)
         page = browser.get("/").text
         assert ("migrate #1" in card(page, "mine"), "All is well" in page) == (decides, not decides)
-
-
-def test_earlier_addresses_lead_to_their_pages(browser: Browser) -> None:
-    moved = {"/overview": "/", "/overview?hours=24": "/system?hours=24"}
-    assert 'value="a b"' in browser.get("/?search=a+b").text
-    assert {path: browser.get(path).headers["Location"] for path in moved} == moved
-
-
-def test_with_older_task_managers_the_page_does_not_claim_that_all_is_well(
-    browser: Browser, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def unknown(*_: object) -> None:
-        raise UnknownMethod("there is no such method")
-
-    monkeypatch.setattr(day.DayReader, "read", unknown)
-    page = browser.get("/").text
-    assert "need a newer server" in page
-    assert "All is well" not in page
 
 
 def test_arrow_keys_move_on_the_timeline_and_one_click_opens_a_failure(

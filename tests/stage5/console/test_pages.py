@@ -9,7 +9,7 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 pytestmark = pytest.mark.long
 
-PAGES = ("/", "/tasks", "/tasks/new", "/agents", "/system", "/bus", "/dead-letters", "/audit")
+PAGES = ("/", "/tasks", "/tasks/new", "/agents", "/system", "/dead-letters", "/audit")
 
 
 @pytest.mark.parametrize("language", ["en", "zh-CN"])
@@ -125,7 +125,7 @@ def test_agents_are_shown_with_their_tasks(browser: Browser, backend: ConsoleBac
 
 def test_the_traffic_of_the_bus_is_shown(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.around = {"traffic": [{"name": "queue:status", "waiting": 12345, "sent": None}]}
-    assert "12\u202f345" in browser.get("/bus").text
+    assert "12\u202f345" in browser.get("/system").text
 
 
 def test_an_unknown_path_returns_a_page_for_browsers_and_a_problem_for_programs(browser: Browser) -> None:

@@ -84,7 +84,7 @@ class OverloadReporter(Service):
     def step(self) -> float:
         if not self._load.is_overloaded():
             return SLEEP_UNTIL_WOKEN
-        # An outage is reported elsewhere, and older task-managers lack the operation.
+        # An outage is reported elsewhere.
         with suppress(DtsError):
             self._report()
         return 1.0

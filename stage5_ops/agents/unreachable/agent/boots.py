@@ -50,7 +50,7 @@ class _Record:
     """The id of its container's lock."""
 
     def to_json(self) -> str:
-        # Older agents ignore a record with a field that they don't know, so it has only those that it needs.
+        # Empty fields are left out. They are the defaults when the record is read.
         return json.dumps({name: value for name, value in asdict(self).items() if value})
 
 

@@ -1,7 +1,7 @@
 """Finds archived runs by their numbers.
 
-At least one task of each run has a row like `#release#000000000000042#workflow` in `task_tags`. A column of `runs`
-would need a new schema, which the task-managers of 0.6.0 refuse during an upgrade and after going back.
+At least one task of each run has a row like `#release#000000000000042#workflow` in `task_tags`. The table `runs` has
+no column for the number.
 """
 
 import re

@@ -120,7 +120,7 @@ def test_a_link_of_an_expired_admin_is_refused(api: ConsoleApp, admin: str, link
     assert api.browser().post(PAGE, link=link).status == 410
 
 
-def test_a_link_of_version_0_9_works(api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend) -> None:
+def test_a_link_without_a_creator_works(api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend) -> None:
     stored = str(backend.redis.hget("tokens:links", "sales.eu"))
     backend.redis.hset("tokens:links", "sales.eu", stored.replace("createdBy", "unused"))
     assert api.browser().post(PAGE, link=link).status == 303

@@ -217,6 +217,3 @@ def test_an_overloaded_server_gives_a_large_fleet_longer_leases(rig: Rig) -> Non
     assert agent.ask("renew")["seconds"] > 60, "a lease never ends earlier than the agent was told"
     rig.redis.pexpire(rig.store.keys.agent("db1"), 20_000)
     assert agent.ask("renew")["seconds"] == 30
-    rig.store.announce("manager old", [], 600)
-    rig.service.report_overload()
-    assert agent.ask("renew")["seconds"] == 30, "an older task-manager could shorten a long lease"

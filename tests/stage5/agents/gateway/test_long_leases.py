@@ -37,7 +37,6 @@ def test_no_request_ends_a_long_lease_earlier_than_the_agent_was_told(rig: Rig) 
         answer = agent.ask(name, info=INFO)
         assert 90_000 < rig.redis.pttl("agent:db1") <= round(1000 * answer["seconds"])
         assert answer["renewEvery"] == 10
-        # Task-managers of earlier versions renew by this length.
         assert rig.redis.hget("agent:db1", "leaseMs") == str(round(1000 * answer["seconds"]))
 
 

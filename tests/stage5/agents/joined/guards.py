@@ -94,7 +94,6 @@ GUARDS = (
     ),
     *tested_by(
         "stage5/agents/joined/test_exchange.py",
-        ("results that a server ignored are sent again", EXCHANGE, "if answer.ends is None:", "if False:"),
         ("a failing result blocks no start", EXCHANGE, "takes_results = False", "takes_results = True"),
     ),
     *tested_by(

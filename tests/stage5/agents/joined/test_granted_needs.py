@@ -15,7 +15,6 @@ from common.executors.commands import CommandRunner
 from common.executors.context import ExecutorContext
 from stage1_mvp.agent.running_tasks import CancelToken
 from stage5_ops.agents.gateway.manager.needs import MAX_GRANTED_BYTES, MAX_GRANTED_NEEDS
-from stage5_ops.agents.joined.http import Response
 from tests.stage5.agents.joined.in_process import AGENT, BOOT, INFO, Joined, ended
 
 pytestmark = pytest.mark.long
@@ -148,16 +147,3 @@ def test_large_late_and_damaged_results_keep_no_task_from_starting(machine: Mach
     assert [bool(task.granted_needs) for task in tasks] == [False] * 6 + [True]
     assert machine.files(tasks[0])["large/output"] == b"x" * MAX_GRANTED_BYTES
     assert machine.files(tasks[1])["late/output"] == b"text end"
-
-
-def test_an_agent_asks_an_older_server(machine: Machine) -> None:
-    def without_needed(path: str, body: bytes) -> Response:
-        answer = json.loads(machine.answer(path, body).body)
-        answer.pop("needed", None)
-        return Response(200, json.dumps(answer).encode())
-
-    machine.proxy = without_needed
-    machine.ran("list", "text")
-    machine.waits("a", "list")
-    assert machine.files(*machine.start())["list/output"] == b"text"
-    assert len(machine.sent) == 2

@@ -147,7 +147,10 @@ class Failover(SystemClock):
             return Response(503, b"")
         urls = ["https://a", "https://b"]
         return Response(
-            200, LeaseAnswer(agent="db1", labels={}, seconds=30, renew_every=renew_every(30, 2), servers=urls).encode()
+            200,
+            LeaseAnswer(
+                agent="db1", labels={}, seconds=30, renew_every=renew_every(30, 2), output_every=0, servers=urls
+            ).encode(),
         )
 
     def close(self) -> None:

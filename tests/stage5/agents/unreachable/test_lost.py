@@ -13,7 +13,6 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from dts_client.http import Refused
 from dts_tools.lab.until import until
-from stage4_api.manager.service import rpc_methods
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.base.confirmation import confirm
 from stage5_ops.hosting.backup.reports import awaited_agents
@@ -90,13 +89,6 @@ def test_a_resume_also_names_an_agent_that_has_started_again(outage: Outage) -> 
     outage.boot("c")
     (note,) = awaited_agents(outage.store)
     assert note.endswith("dts agent lost db1")
-
-
-def test_the_call_of_an_older_api_names_no_boot(outage: Outage) -> None:
-    outage.run()
-    outage.cut_off()
-    declare = rpc_methods(StoreService(outage.store, outage.ids))["declareAgentLost"]
-    assert declare({"agent": "db1", "by": "ann"})["declared"]
 
 
 @pytest.mark.long

@@ -38,11 +38,6 @@ def test_the_page_says_why_the_output_of_an_older_agent_stops(browser: Browser, 
     assert "An older agent sends the rest" not in browser.get("/tasks/new").text
 
 
-def test_a_page_that_was_opened_before_an_upgrade_still_gets_html(browser: Browser, backend: ConsoleBackend) -> None:
-    Printer(backend, backend.submit("t")).ends("<b>\n")
-    assert '"lines":"&lt;b&gt;\\n"' in browser.get("/tasks/t/log/stream?attempt=1&offset=0").text
-
-
 def test_bad_requests_for_the_text_are_refused(browser: Browser, backend: ConsoleBackend) -> None:
     backend.submit("t")
     assert browser.get("/tasks/none/log/text").status == 404

@@ -128,7 +128,7 @@ def test_the_script_draws_output_as_the_server_does(page: OutputPage, backend: A
     tokens += ["\x1b[K", "\x1b[1K", "\x1b[2K", "\x1b[m", "\x1b[1;38;2;200;30;90m"]
     styles = [f"\x1b[{code}m" for code in range(110)] + [f"\x1b[48;5;{colour}m" for colour in range(0, 256, 5)]
     text = "".join(random.Random(1).choices(tokens * 30 + styles, k=5000)) + "\n"
-    html, _, _ = render_output(LogPage(text, 0, 0), goes_on=False)
+    html = render_output(LogPage(text, 0, 0))
     page.open(f"/tasks/{backend.submit('t')}")
     in_browser, on_server = page.run(DRAW_BOTH, [text[at : at + 7] for at in range(0, len(text), 7)], str(html))
     assert in_browser == on_server

@@ -17,7 +17,6 @@ from stage5_ops.base.overview import FullCluster, full_overview
 from stage5_ops.base.problems import Problem, ProblemList
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef
-from stage5_ops.system.problems.rpc_form import PROBLEM_LIST
 from tests.stage5.projects import add_projects, member
 from tests.support.task_driver import TaskDriver
 
@@ -40,7 +39,7 @@ def test_a_team_learns_that_nothing_starts_but_sees_nothing_else_of_the_server(r
     state = FullCluster(
         leader=None, schedulers=members, managers=members, apis=[], traffic=[], letters=letters, health=[]
     )
-    state["problems"] = PROBLEM_LIST.read(PROBLEM_LIST.write(found)).document()
+    state["problems"] = found.document()
     service = StoreService(store, IdGenerator(SystemClock()), state.copy, "hidden")
 
     seen = full_overview(member(service, billing="admin").overview())

@@ -99,7 +99,7 @@ def test_queries_that_name_foreign_objects_find_nothing(world: World, runner: Vi
         f"/jobs/report?task={task}",
         f"/jobs/report-all?workflow={workflow}",
         "/jobs?name=report",
-        "/?search=output",
+        "/jobs?search=output",
     ]
     calls = ["jobs?search=output", "jobs?failing=true", "tasks?name=report", "tasks?tag=job:report", "tasks?job=*"]
     answers = [*map(runner.page, pages), *(runner.call(f"/api/v1/{one}") for one in calls)]

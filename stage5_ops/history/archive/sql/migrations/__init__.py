@@ -17,7 +17,7 @@ log = logging.getLogger("dts.archive")
 VERSIONS = ("0001",)
 """The revisions in versions/, oldest first."""
 ADDITIONS = (project_columns, waited_column)
-"""The columns that were added without a new version, because older task-managers can ignore them."""
+"""Columns that a database can lack although it has the newest version of the schema. `migrate` adds them."""
 VERSION_TABLE = "dts_schema_version"
 TIMEOUT = 3600.0
 """How long a migration may take, in seconds."""

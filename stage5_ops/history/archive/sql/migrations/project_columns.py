@@ -1,7 +1,6 @@
 """Adds the columns and indexes for projects.
 
-The version of the schema stays the same, so older task-managers go on using the database during an upgrade and after
-going back. The rows that they write belong to `default`. That is right, because they can't serve a store with projects.
+The version of the schema stays the same. The rows that exist already belong to the project `default`.
 """
 
 import sqlalchemy as sa
