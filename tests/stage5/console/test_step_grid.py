@@ -8,7 +8,7 @@ import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
-from common.domain.errors import UnknownMethod
+from common.domain.errors import CorruptTask
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.console.operations import StoreJobYear
 from stage5_ops.history.archive.moving.mover import Mover
@@ -89,12 +89,12 @@ def test_of_many_steps_the_failed_ones_are_shown(flows: Flows, browser: Browser)
     assert "More steps: 10." in browser.get("/jobs/etl").text
 
 
-def test_runners_get_only_their_jobs_and_older_servers_no_grid(flows: Flows, browser: Browser) -> None:
+def test_runners_get_only_their_jobs_and_the_page_opens_without_the_grid(flows: Flows, browser: Browser) -> None:
     flows.put_flow("etl", {"fetch": {}})
     flows.run("etl")
     assert StoreJobYear.on(runner_service(flows.service, "sales", ["etl"])).job_steps("etl")
     assert StoreJobYear.on(runner_service(flows.service, "sales", ["other"])).job_steps("etl") is None
-    with patch.object(StepResultReader, "read", side_effect=UnknownMethod("job_steps")):
+    with patch.object(StepResultReader, "read", side_effect=CorruptTask("damaged")):
         assert (browser.get("/jobs/etl").status, cells(browser)) == (200, {})
 
 

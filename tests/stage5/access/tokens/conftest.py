@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import Unanswered, Unavailable
+from common.domain.errors import Unanswered, Unavailable, UnknownMethod
 from stage5_ops.access.tokens.store import create_admin_token
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, backend, make_api, tokens
 
@@ -25,6 +25,8 @@ class Managers:
         """Why calls fail; '' if they don't."""
         self.lose: list[str] = []
         """Operations whose next answer is lost."""
+        self.lack: list[str] = []
+        """Operations that the task-managers don't have."""
         self.freeze: list[threading.Event] = []
         """The next calls for hashes hold their answers back until these are set."""
 
@@ -33,6 +35,8 @@ class Managers:
             self.calls.append((name, given))
             if self.away:
                 raise Unavailable(self.away)
+            if name in self.lack:
+                raise UnknownMethod(name)
             result = getattr(self._service, name)(*given, **named)
             if name == "token_hashes" and self.freeze:
                 self.freeze.pop().wait(30)

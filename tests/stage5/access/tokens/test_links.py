@@ -120,6 +120,17 @@ def test_a_link_of_an_expired_admin_is_refused(api: ConsoleApp, admin: str, link
     assert api.browser().post(PAGE, link=link).status == 410
 
 
+def test_a_link_waits_while_no_task_manager_can_name_its_creator(
+    api: ConsoleApp, link: str, managers: Managers
+) -> None:
+    browser = api.browser()
+    managers.lack = ["login_link_creator"]
+    assert browser.post(PAGE, link=link).status == 503
+    assert (browser.get("/me").status, managers.count("use_login_link")) == (303, 0)
+    managers.lack = []
+    assert browser.post(PAGE, link=link).status == 303
+
+
 def test_a_link_without_a_creator_works(api: ConsoleApp, admin: str, link: str, backend: ConsoleBackend) -> None:
     stored = str(backend.redis.hget("tokens:links", "sales.eu"))
     backend.redis.hset("tokens:links", "sales.eu", stored.replace("createdBy", "unused"))
