@@ -3,5 +3,5 @@ std = 'lua51'
 read_globals = { 'redis', 'cjson', 'KEYS', 'ARGV', 'space', 'by', 'hmget', 'decoded' }
 max_line_length = 125
 files['common/store/scripts/hooks.lua'] = { globals = { 'Hooks' } }
--- They define names for the text that follows them.
-files['**/*prelude.lua'] = { unused = false }
+-- It defines names for the text that follows it.
+files['common/store/scripts/prelude.lua'] = { unused = false }

@@ -6,7 +6,7 @@ local Hooks = require 'hooks'
 local Time = require 'lib.time'
 
 -- `mode` is 'new': only if nobody has the lease, or 'renew': only if this boot has it. `details` are the fields and
--- values of a new lease. `reserved_names` is optional.
+-- values of a new lease.
 local lease, known_agents, evicted, last_seen, reserved_names = KEYS[8], KEYS[9], KEYS[10], KEYS[11], KEYS[12]
 local boot, ttl_ms, mode = ARGV[3], tonumber(ARGV[4]), ARGV[5]
 local details_at = 6

@@ -71,7 +71,7 @@ for n = 1, count do
       redis.call('UNLINK', task.key .. ':needed')
     end
     if task.liveTail then
-      redis.call('UNLINK', task.key .. ':tail') -- An older release has ended the attempt.
+      redis.call('UNLINK', task.key .. ':tail') -- Earlier releases left it when the attempt ended.
     end
     if all then
       Retention.leave_schedule(task.key, task.id, task.workflow)

@@ -229,7 +229,7 @@ def summary_of(job: Job) -> Document:
         "timezone": job.schedule.timezone if job.schedule else None,
         **({"dayZone": job.timezone} if job.timezone else {}),
         "keep": parse_duration(job.keep) if job.keep else None,
-        # For earlier runs.
+        # The scripts apply these to earlier runs, too.
         **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
         **({} if job.one_at_a_time is None else {"oneAtATime": job.one_at_a_time}),
         **({"anyInput": True} if job.any_input else {}),

@@ -114,7 +114,8 @@ local function check_wait_queues(count)
   end
 end
 
--- Parks a task that waits among the delayed tasks for a slot, or makes it ready. Older releases and repairs put it there.
+-- Parks a task that waits among the delayed tasks for a slot, or makes it ready. A repair puts it there.
+-- Stores from before wait queues have such tasks, too.
 local function park_or_wake(task, id, key)
   local limit, slots = space .. 'limit:' .. key, tonumber(decoded(hmget(task, 'limits'))[key]) or 1
   local score = redis.call('ZSCORE', limit .. ':waiting', id) or Hooks.reserve.score(id, Time.now)

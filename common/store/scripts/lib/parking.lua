@@ -4,7 +4,7 @@
 --   limits:<slots>:<key>     in parking:limits, by the time of its next check (limits.lua).
 --   rates:<rate>:<key>       in parking:rates, in the same way (stage5_ops/automation/rates/scripts/rate_lines.lua).
 -- A task names its wait queue in the field `parkedIn`. Wait queues are only hints: `enqueue` returns the tasks of a lost
--- one to the queue of ready tasks. The `enqueue` of a release without parking does that with all parked tasks.
+-- one to the queue of ready tasks.
 local Queue = require 'lib.queue'
 
 local pending = space .. 'queue:pending'
@@ -65,7 +65,7 @@ local function place_of(task, id)
 end
 
 -- Returns the `id`, `key` and `score` of the first tasks of a wait queue. It removes the entries of tasks that don't wait
--- there any more, which older releases leave behind. So it may return fewer than the wait queue has.
+-- there any more, like deleted ones. So it may return fewer than the wait queue has.
 local function front(wait_queue, count)
   local tasks = {}
   local found = redis.call('ZRANGE', key_of(wait_queue), 0, count - 1, 'WITHSCORES')

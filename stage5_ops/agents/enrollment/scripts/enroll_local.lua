@@ -36,7 +36,7 @@ if held_by == credential and not identity.retired and identity.labels == labels
 end
 identity = cjson.encode({ agent = agent, labels = labels, joinedAt = identity.joinedAt or Time.stamp, token = '',
   sharesUser = shares_user })
--- So does the first start after an upgrade: a full Redis refuses no write of a script that begins with a deletion.
+-- A start with changes works too: a full Redis refuses no write of a script that begins with a deletion.
 redis.call('HDEL', credentials, credential)
 redis.call('HSET', credentials, credential, identity)
 redis.call('HSET', joined_agents, agent, credential)

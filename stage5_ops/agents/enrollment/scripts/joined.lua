@@ -27,9 +27,9 @@ local function parse_is_joined(from)
   end
 end
 
--- Returns whether the caller has the name of a joined agent, but has not joined. `key` is agents:joined, or nil.
+-- Returns whether the caller has the name of a joined agent, but has not joined. `key` is agents:joined.
 local function name_is_reserved(key, from)
-  if not key or parse_is_joined(from) then
+  if parse_is_joined(from) then
     return false
   end
   return redis.call('HEXISTS', key, by) == 1 or redis.call('HEXISTS', space .. 'agents:forgotten', by) == 1

@@ -19,7 +19,7 @@ local function machine_role(stored, lease, project)
   local joined, known = hmget(lease, 'joined', 'fields')
   project = project or 'default'
   if project == owner_in(stored) then
-    -- A very old direct agent can take a lease under the name of a joined one.
+    -- Only a joined agent has proved its name, so no direct one gets the tasks of a project.
     return (joined or project == 'default') and 'owner'
   end
   for _, guest in ipairs(decoded(stored).guests or {}) do

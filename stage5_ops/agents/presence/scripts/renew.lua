@@ -7,9 +7,9 @@ local Time = require 'lib.time'
 
 -- `expiries` is joined:leases. `new_ttl` is in ms; without it the lease keeps its length. `unready` is why the agent is
 -- unready; it and `heartbeat` may be ''.
-local lease, expiries, boots, heartbeats, evicted, seen_agents, servers, by_boot, gateway = unpack(KEYS, 8, 16)
+local lease, expiries, boots, heartbeats, evicted, seen_agents, servers, gateway = unpack(KEYS, 8, 15)
 local boot, new_ttl, reports_readiness = ARGV[3], tonumber(ARGV[4]), ARGV[5] == '1'
-local unready, heartbeat, boot_score = unpack(ARGV, 6, 8)
+local unready, heartbeat = ARGV[6], ARGV[7]
 -- For so many ms after a call of stopping.lua, renewals grant long leases.
 local STOPPING_FOR = 10000
 -- For so many ms after a call of overloaded.lua, leases are STRETCH times as long. Renewals go first, but a large fleet
@@ -44,8 +44,6 @@ if ttl_before or ttl > usual_ttl then
     redis.call('HDEL', lease, 'usualMs')
   end
 end
--- A task-manager of an earlier version grants leases without this entry; see take_lease.lua.
-redis.call('ZADD', by_boot, boot_score, by)
 local stalled = unready == '' and (tonumber(stalled_until) or 0) > Time.now
 local changed = silent or reports_readiness and not stalled and unready ~= (was_unready or '')
 if changed then

@@ -45,7 +45,7 @@ local function follow(id)
   local schedule = schedule_prefix .. id
   local used, following, last, paused = hmget(schedule, 'calendar', 'next', 'last', 'paused')
   if used ~= name then
-    -- A command of an earlier release has deleted it.
+    -- Earlier releases deleted schedules without removing them from this set.
     redis.call('SREM', used_by, id)
     return
   end

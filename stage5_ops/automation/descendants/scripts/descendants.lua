@@ -34,7 +34,8 @@ local function open_below(path, most)
   return redis.call('ZRANGEBYLEX', space .. 'descendants:open', '[' .. path .. '0', '(' .. path .. ':', 'LIMIT', 0, most)
 end
 
--- Returns whether a task has descendants that have not ended. Older agents end tasks without removing their members.
+-- Returns whether a task has descendants that have not ended.
+-- It removes the members of deleted tasks, and those of ended tasks that an earlier release has left.
 local function has_open_descendants(path)
   local members = open_below(path, 20)
   for _, member in ipairs(members) do

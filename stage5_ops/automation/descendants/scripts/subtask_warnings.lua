@@ -19,7 +19,6 @@ local function count_in(ancestor, id, change)
     redis.call('HDEL', ancestor, 'subtaskWarning')
   end
   if count > 0 then
-    -- Older processes can show only the `message`.
     local line = cjson.encode({ kind = 'subtask-failed', count = count, ids = ids, message = 'a subtask failed' }) .. '\n'
     redis.call('HSET', ancestor, 'subtaskWarning', line)
     Warnings.add_warnings(ancestor, line)

@@ -31,7 +31,6 @@ local function refuse_schedule(new)
 end
 
 -- Called before a job or schedule is stored, even unchanged. It is trusted while its field `trusted` equals its digest.
--- So a change by an earlier release, which leaves that field, ends the trust too.
 local function note_trust(key, old_digest, digest, admin)
   if admin == '1' or old_digest ~= digest then
     redis.call('HSET', key, 'trusted', admin == '1' and digest or '')

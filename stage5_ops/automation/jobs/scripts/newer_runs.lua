@@ -19,7 +19,6 @@ local function warn(run, newer, machine)
     redis.call('HSET', run, 'warnings', string.sub(known, 1, at - 1) .. string.sub(known, at + #line))
   end
   machines[#machines + 1] = machine
-  -- Older processes can show only the `message`.
   Warnings.add_warnings(run, head .. (machine and ',"machines":' .. cjson.encode(machines) or '')
     .. ',"message":"it may have replaced the release of a newer run"}\n')
 end

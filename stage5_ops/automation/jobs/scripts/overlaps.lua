@@ -56,7 +56,6 @@ local function warn(job, name, other)
     return
   end
   local number = hmget(space .. other, 'jobNumber')
-  -- Older processes can show only the `message`.
   Warnings.add_warnings(space .. name, '{"kind":"overlap","other":'
     .. cjson.encode(number and job .. '#' .. number or id_of(other))
     .. ',"message":"it was started before another run had ended; `oneAtATime: true` prevents that"}\n')
@@ -87,7 +86,6 @@ end
 -- Warns a run of a schedule without a job, unless it may run beside the `other` one.
 local function warn_without_job(schedule, name, other)
   if not (is_warned(name) or are_harmless(name, other)) then
-    -- Older processes ignore `schedule`, and advise what fits a job.
     Warnings.add_warnings(space .. name, '{"kind":"overlap","other":' .. cjson.encode(id_of(other))
       .. ',"schedule":' .. cjson.encode(schedule) .. ',"message":"it was started before another run had ended"}\n')
   end

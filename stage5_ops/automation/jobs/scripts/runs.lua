@@ -112,7 +112,6 @@ end
 -- Warns the run of a new or retried task whose command relies on TASK_SCHEDULED_AT, if no schedule has set that.
 local function warn_of_missing_time(task)
   if hmget(task.key, 'readsScheduledAt') and not decoded(hmget(task.key, 'env')).TASK_SCHEDULED_AT then
-    -- Older processes can show only the `message`.
     Warnings.add_warnings(task.workflow and space .. 'workflow:' .. task.workflow or task.key,
       '{"kind":"not-scheduled","message":"it reads TASK_SCHEDULED_AT, which is empty in this run"}\n')
   end

@@ -1,5 +1,4 @@
 -- next_notes: reads the oldest notes of each project, in turns. Changes nothing.
--- All notes stay in one list, so that task-managers of older releases also decide on those of a project in their order.
 -- Returns the notes
 local Borders = require 'stage5_ops.automation.projects.scripts.borders'
 

@@ -170,7 +170,6 @@ end
 local function warn_of_faster_rate(line, key, rate)
   local faster = Rates.faster_rate(key, rate)
   for _, task in ipairs(faster and Parking.front(line, 1) or {}) do
-    -- Older processes can show only the `message`.
     local record = '{"kind":"two-rates","key":%s,"rate":%s,"faster":%s,"message":"its key also has a faster rate"}\n'
     Warnings.add_warnings(task.key, string.format(record, cjson.encode(key), cjson.encode(rate), cjson.encode(faster)))
   end

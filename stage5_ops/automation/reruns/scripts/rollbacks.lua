@@ -187,7 +187,6 @@ local function check_plain_rollbacks(plan)
       end
     end
     if kept[1] then
-      -- Older processes can show only the `message`.
       Warnings.add_warnings(space .. 'workflow:' .. rollback.workflow,
         '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
         .. ',"machines":' .. cjson.encode(kept) .. ',"message":"a retry did not redo machines that were rolled back"}\n')

@@ -1,4 +1,6 @@
 -- The warnings of runs (common/features/stage5/run_warnings.py).
+-- Python builds most messages from the `kind` and values of a line, and ignores its `message`. Don't change that member:
+-- lines are compared as text, so a stored warning would be added a second time.
 local Archive = require 'stage5_ops.history.archive.scripts.archive'
 
 -- Marks the job of a task or workflow. From then on, its successes leave notes, which end a streak of warnings or failures.
@@ -92,7 +94,6 @@ local function warn_of_stale_values(kept, reopened)
     for _, value in ipairs(values) do
       while type(value) == 'table' and type(value.task) == 'string' do
         if again[workflow .. '.' .. value.task] then
-          -- Older processes can show only the `message`.
           add_warnings(task, '{"kind":"stale-value","step":' .. cjson.encode(value.task)
             .. ',"message":"it used a value from before a retry"}\n')
           Archive.queue_for_archive(id, task)
@@ -122,7 +123,6 @@ local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')
 end
 
--- Older processes can show only the `message`.
 local PARTIAL_ARTIFACTS = '{"kind":"partial-artifacts","message":"it resumed without its earlier artifacts"}\n'
 
 -- Called when a later attempt starts. It gets the progress of an earlier attempt, but not its artifacts.

@@ -1,7 +1,7 @@
 -- Keeps a task from an agent that would not find its input.
 --
 -- Once the feature `archived-input` is in use, the logs of needed tasks may be only in the archive, from where
--- task-managers serve them. Some direct agents read them only from Redis: older ones, those of earlier stages, and
+-- task-managers serve them. Some direct agents read them only from Redis: those of earlier stages, and
 -- those with custom executors. Such an agent gets a task only while all these logs are in Redis, and they stay there.
 local Queue = require 'lib.queue'
 local Time = require 'lib.time'
@@ -57,7 +57,7 @@ local function hold_for_logs(task, lease)
   return missing
 end
 
--- An agent of stage 1 takes tasks with its own scripts, which check nothing but this field.
+-- An agent of stage 1 reads logs only from Redis, and takes no task with this field.
 local function keep_from_stage_1(id)
   redis.call('HSET', space .. 'task:' .. id, 'stage5', 1)
 end

@@ -36,7 +36,7 @@ local function drop_logs(task)
   redis.call('HSET', task, 'outputLeft', last)
 end
 
--- Returns whether an ended task has changed without a new revision. Older programs do that with their own scripts.
+-- Returns whether an ended task has changed without a new revision. Releases from before the archive did that.
 local function changed_unnoticed(revision, updated)
   return (Time.instant(updated or '') or 0) > (tonumber(revision or 0) or 0)
 end

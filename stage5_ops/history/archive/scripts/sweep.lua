@@ -1,5 +1,5 @@
--- sweep: queues ended tasks that no script has queued: those from before the archive, and those that an older program
--- has ended. It goes through each index of ended tasks once, and continues where it stopped.
+-- sweep: queues ended tasks that no script has queued, like those from before the store had an archive.
+-- It goes through each index of ended tasks once, and continues where it stopped.
 -- Returns how many it has looked at
 local Shared = require 'shared'
 local Status = require 'lib.status'

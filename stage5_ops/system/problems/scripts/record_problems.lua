@@ -1,5 +1,4 @@
 -- record_problems: stores a scan, together with the notifications that follow from it. Repeating it changes nothing.
--- It leaves no notes in notifications:ended, because a task-manager of 0.5.0 would drop them.
 -- Returns OK; STALE_STATE: another scan or a silence was stored meanwhile
 local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local Tools = require 'lib.tools'

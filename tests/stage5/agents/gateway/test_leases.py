@@ -8,7 +8,7 @@ import pytest
 from common.domain.errors import Unavailable
 from common.store.leases import Leases
 from stage5_ops.agents.gateway.endpoints import Endpoints
-from stage5_ops.agents.presence.store import Presence, boot_score
+from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers
 from tests.stage5.agents.gateway.rig import INFO, Agent, Rig
@@ -92,13 +92,10 @@ def test_the_boot_id_of_a_direct_agent_is_refused(rig: Rig) -> None:
     assert rig.agent("db1", leased=False).refused("lease", info=INFO, boot="direct-boot").startswith("BOOT_ENDED")
 
 
-def test_a_boot_id_is_refused_whose_lease_came_from_an_earlier_version(rig: Rig) -> None:
+def test_a_boot_id_is_refused_whose_lease_is_not_in_the_index(rig: Rig) -> None:
     other = rig.agent("web1")
     agent = rig.agent("db1", leased=False)
     assert rig.redis.delete("agents:by-boot")
-    assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
-    rig.redis.zadd("agents:by-boot", {"web1": boot_score("the-boot-before")})
-    other.ask("renew")
     assert agent.refused("lease", info=INFO, boot=other.boot).startswith("BOOT_ENDED")
 
 

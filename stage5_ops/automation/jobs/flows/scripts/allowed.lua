@@ -43,7 +43,6 @@ local function allow_failure(task, id)
   if not step then
     local name = string.sub(id, #workflow + 2)
     name = title and string.match(name, '^[^.]*') .. ' (' .. title .. ')' or name
-    -- Older processes can show only the `message`.
     redis.call('HSET', task, 'runWarning',
       '{"kind":"allowed-failure","step":' .. cjson.encode(name) .. ',"message":' .. cjson.encode(name .. ' failed') .. '}\n')
     Warnings.warn_of_step(task)

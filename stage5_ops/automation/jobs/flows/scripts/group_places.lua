@@ -4,7 +4,7 @@ local Groups = require 'stage5_ops.automation.jobs.flows.scripts.groups'
 local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 
--- Frees the slots of members that were deleted, or ended by the script of an older release. Of the held
+-- Frees the slots of members that were deleted, or that an earlier release has ended without freeing them. Of the held
 -- members it checks those up to the rank `free`; -1 is for all.
 local function repair_group(group, free)
   local held, placed = Groups.group_keys(group)

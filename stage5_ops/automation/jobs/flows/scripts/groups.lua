@@ -53,8 +53,8 @@ local function hold_again(task, id, group)
   Needs.wait_for_needs(task, id)
 end
 
--- Returns whether a member in the queue has no slot, and holds it again then. The scripts of an older command or agent
--- can put it there.
+-- Returns whether a member in the queue has no slot, and holds it again then. The queue is only a hint, so an
+-- entry in it must not let a member start before its turn.
 local function lacks_group_place(task, id, group)
   local _, placed = group_keys(group)
   if redis.call('SISMEMBER', placed, id) == 0 then

@@ -123,7 +123,6 @@ local function follows_idle_retry(task)
 end
 
 local function warn(task)
-  -- Older processes can show only the `message`.
   redis.call('HSET', task.key, 'runWarning', '{"kind":"nothing-begun","step":'
     .. cjson.encode(Rollbacks.step_of(task.id, task.workflow)) .. ',"message":"a step ran although nothing had begun"}\n')
   Warnings.warn_of_step(task.key)

@@ -15,7 +15,6 @@ local function warn_if_rollout(id)
     seen[workflow] = true
     local each, in_child_runs = hmget(space .. 'workflow:' .. workflow, 'each', 'onMachinesSince')
     if in_child_runs or next(decoded(each)) then
-      -- Older processes can show only the `message`.
       Warnings.add_warnings(Nesting.nesting_of(id).key, '{"kind":"restored","message":"it was restored from a backup"}\n')
     end
   end

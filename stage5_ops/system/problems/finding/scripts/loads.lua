@@ -11,7 +11,7 @@ local found = {}
 for n = 1, count do
   local lease, in_flight = request(n)
   local slots, last_start = hmget(lease, 'slots', 'lastStart')
-  -- A lease that was taken again has no `lastStart` yet, and task-managers before 0.9.0 don't write it.
+  -- A lease that was taken again has no `lastStart` yet.
   if not tonumber(last_start) then
     local _, last_assigned = unpack(redis.call('ZRANGE', in_flight, -1, -1, 'WITHSCORES'))
     last_start = last_assigned

@@ -130,7 +130,7 @@ def test_a_retry_goes_on_after_start_by_has_passed(rollout: Rollout) -> None:
     assert rollout.takes() == ["s.0"]
 
 
-def test_a_task_that_an_older_script_made_ready_still_waits_for_its_turn(rollout: Rollout) -> None:
+def test_a_task_that_is_in_the_queue_without_a_slot_still_waits_for_its_turn(rollout: Rollout) -> None:
     rollout.of(2, atOnce=1)
     rollout.takes()
     rollout.redis.hdel("task:nightly.s.1", "waitsFor")
