@@ -168,7 +168,7 @@ def _settings(spec: TaskSpec) -> CoveredTask:
     # Not `model_dump`: it would turn {from: NAME} into an object, where clients expect text.
     settings = {to_camel(name): getattr(spec, name) for name in _SHOWN}
     if spec.http:
-        # Older clients show only `content`, and nobody should approve a call unseen.
+        # A client may show only `content`, and nobody should approve a call unseen.
         settings |= {"http": spec.http, "content": call_text(spec.http)}
     return cast(CoveredTask, settings) | {"attempts": spec.retries + 1}
 

@@ -52,7 +52,7 @@ def leader_with_missing_runs(visit: PageRequest, follower_id: str) -> str:
 
 def _leaders_by_follower(visit: PageRequest) -> dict[str, str]:
     jobs = StoreOpenWork.on(visit.context.service).open_work("", MOST_LISTED, 1, all_reasons=True)["jobs"]
-    leaders = {follower: job["jobId"] for job in jobs for follower in job["work"][0].get("followers", ())}
+    leaders = {follower: job["jobId"] for job in jobs for follower in job["work"][0]["followers"]}
     for direct, leader in list(leaders.items())[:MOST_CHAINS]:
         waiting = {direct}
         for follower in followers_of(visit, direct):

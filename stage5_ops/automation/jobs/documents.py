@@ -25,7 +25,7 @@ class RevisionDocument(TypedDict):
     updatedAt: str
     updatedBy: str
     commit: NotRequired[str]
-    """Only in the list of revisions: in a job, older versions would take it for a part of the definition."""
+    """Only in the list of revisions: in a job, it would be taken for a part of the definition."""
 
 
 class Origin(RevisionDocument):
@@ -40,7 +40,7 @@ class JobBase(Origin, Timetable, InProject):
 
     jobId: str
     title: NotRequired[Annotated[str, ApiField(default="")]]
-    """Left out if it is empty, because older versions refuse a definition with this field."""
+    """Left out if it is empty."""
     kind: Kind
     description: str
 

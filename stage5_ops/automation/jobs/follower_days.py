@@ -53,7 +53,6 @@ def day_warnings(
         other = str(datetime.fromtimestamp(time, load_zone(day["zone"]).info).date() + shift)
         if own not in (other, followed.get(day["source"])):
             record = {"kind": OTHER_DAY, **day, "own": own, "other": other}
-            # Older processes can show only the `message`.
             yield record | {"message": other_day(record)}
 
 

@@ -3,7 +3,6 @@
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.open_work.model import days_of
 from stage5_ops.automation.open_work.store import OpenWorkStore
 
 NAMED = 20
@@ -14,7 +13,7 @@ def given_up_warnings(store: TaskStore, job_id: str, job: Job) -> list[str]:
     if job.repair != "last":
         return []
     rows = OpenWorkStore(store).of_jobs([job_id], NAMED, all_reasons=True)
-    days = [" ".join(days_of(work)) or work["plannedAt"] for row in rows for work in row["work"] if work["dated"]]
+    days = [" ".join(work["days"]) or work["plannedAt"] for row in rows for work in row["work"] if work["dated"]]
     if not days:
         return []
     more = ", …" if rows[0]["count"] > len(days) else ""

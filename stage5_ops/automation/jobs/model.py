@@ -255,7 +255,7 @@ class Job(BaseModel):
 
     @model_validator(mode="after")
     def _move_receivers(self) -> Self:
-        """Store `notify` in the task or workflow, where the guards and older versions look for it."""
+        """Store `notify` in the task or workflow, where the guards look for it."""
         if self.receivers and (runs := self.task or self.workflow):
             field = "task" if self.task else "workflow"
             if runs.notify:

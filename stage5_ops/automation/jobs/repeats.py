@@ -292,7 +292,7 @@ class Repeats:
     def _repeat(self, part: _Part, state: WorkState) -> Repeat | None:
         earlier: dict[RepeatState, WorkRun | None] = {"done": state["doneBy"], "running": state["running"]}
         job = self._job(part.job_id)
-        is_owed_once = bool(job and job.once) or (part.start.is_only_time and state.get("timesOfDay") != SEVERAL)
+        is_owed_once = bool(job and job.once) or (part.start.is_only_time and state["timesOfDay"] != SEVERAL)
         for how, run in earlier.items():
             if run and (is_owed_once or not self._is_routine(run, part.start)):
                 return _repeat(part, how, run["name"])

@@ -5,7 +5,7 @@ from typing import Any
 
 from common.features.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
 from common.text.phrases import phrase
-from stage5_ops.automation.open_work.model import OpenWork, OpenWorkList, days_of
+from stage5_ops.automation.open_work.model import OpenWork, OpenWorkList
 from stage5_ops.base.runs import Run
 
 
@@ -34,4 +34,4 @@ def lost_work_warnings(found: OpenWorkList | None) -> list[str]:
 def _name_of(work: OpenWork) -> str:
     """Return its run and its days. Work that was missed has no run."""
     run = [work["run"]["name"]] if work["run"] else []
-    return " ".join([*run, *days_of(work)]) or work["plannedAt"]
+    return " ".join([*run, *work["days"]]) or work["plannedAt"]

@@ -68,7 +68,7 @@ def _read(connection: "TaskConnection", asked: Mapping[str, Any]) -> Mapping[str
     except Refused as refused:
         if refused.code != "NOT_FOUND":
             raise
-        raise click.UsageError("this API has no late runs: they need `dts server` 0.5 or newer.") from None
+        raise click.UsageError("this API has no late runs: they need `dts server` or stage 5.") from None
 
 
 def _row(run: Mapping[str, Any], now: float) -> list[Cell | str]:

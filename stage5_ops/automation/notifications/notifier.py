@@ -146,10 +146,9 @@ class Notifier(Service):
 
     def _tried(self, stored: StoredNotification) -> Tried:
         body, headers = stored.body, json.loads(stored.headers_json or "{}")
-        # Senders that were written for 0.3.0 take no job.
-        job = {} if stored.job_id is None else {"job": stored.job_id}
+        job = stored.job_id or ""
         try:
-            answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, **job)
+            answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, job=job)
         except Postponed as turn:
             return Tried("waiting", stored.error, turn.again_after)
         except NotSent as error:

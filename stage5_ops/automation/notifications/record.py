@@ -134,6 +134,6 @@ class Record:
 
 
 def old_work_of(job_id: str, params: Mapping[str, object]) -> str:
-    """Return the digest that earlier releases store and compare, also during an upgrade."""
+    """Return the digest that the records of earlier releases have in place of `work`."""
     lasting = sorted((name, value) for name, value in params.items() if not DATE.fullmatch(str(value)))
     return digest(compact_json([job_id, lasting]))

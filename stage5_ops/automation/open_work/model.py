@@ -5,7 +5,6 @@ from typing import Any, Literal, NotRequired, TypedDict
 
 from common.features.stage5.jobs.parameter_values import Value
 from common.text.phrases import phrase
-from stage5_ops.base.work import DATE
 
 MOST_OPEN = 1000
 """How much open work one job keeps (scripts/work_records.lua)."""
@@ -65,7 +64,7 @@ class OpenWork(TypedDict):
     params: dict[str, Value]
     dated: bool
     """Whether it counts by itself, so that the success of another day does not make up for it."""
-    days: NotRequired[list[str]]
+    days: list[str]
     """Its dates, or its planned time if that is its day."""
     reason: Reason
     supersededBy: str | None
@@ -77,10 +76,10 @@ class OpenWork(TypedDict):
     hasRun: bool
     """Without a run, `failedAt` is when it became open."""
     leftOutByPause: bool
-    pausedBy: NotRequired[str | None]
-    pauseReason: NotRequired[str | None]
+    pausedBy: str | None
+    pauseReason: str | None
     """Who made that pause, and why, if that is known. Runners get neither."""
-    followers: NotRequired[list[str]]
+    followers: list[str]
     """The jobs that follow it and owe each day. They wait for this work. A runner gets only its own."""
     failures: int
     since: str
@@ -88,7 +87,7 @@ class OpenWork(TypedDict):
     cause: WorkCause | None
     running: WorkRun | None
     """An unfinished run of the same work."""
-    partlyDoneBy: NotRequired[str | None]
+    partlyDoneBy: str | None
     """The name of another run that has done some of its steps since, and did not succeed."""
     maybeDone: NotRequired[bool]
     """Whether it was open in a restored backup, so that the old system may have done it since."""
@@ -139,7 +138,7 @@ class WorkState(TypedDict):
     leftOutByPause: bool
     doneBy: WorkRun | None
     timesDone: int
-    timesOfDay: NotRequired[str]
+    timesOfDay: str
     """`StoredRun.times_of_day` of the run that has done it."""
     running: WorkRun | None
     closed: Closing | None
@@ -176,8 +175,8 @@ def may_be_done(record: Mapping[str, Any]) -> bool:
 
 
 def is_certain(work: OpenWork) -> bool:
-    """Return whether a repair takes this work although nobody has chosen it. Older servers send no reason."""
-    return work.get("reason", "failed") in ("failed", "paused")
+    """Return whether a repair takes this work although nobody has chosen it."""
+    return work["reason"] in ("failed", "paused")
 
 
 def repair_command(reason: Reason, job_id: str = "") -> str:
@@ -198,14 +197,6 @@ def dates_in(params: Mapping[str, Value]) -> list[str]:
     """Return the values of date parameters, which can be lists or empty."""
     lists = (value if isinstance(value, list) else [value] for value in params.values())
     return [str(item) for items in lists for item in items if item]
-
-
-def days_of(work: OpenWork) -> list[str]:
-    """Return its dates, or its planned time if that is its day. An older server leaves that to the caller."""
-    if "days" in work:
-        return work["days"]
-    days = [day for day in dates_in(work["params"]) if DATE.fullmatch(day)]
-    return [work["plannedAt"]] if work["dated"] and not days else days
 
 
 def declinable_work(plan: Mapping[str, Any]) -> dict[str, list[str]]:

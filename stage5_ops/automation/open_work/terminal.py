@@ -4,14 +4,13 @@ from collections.abc import Sequence
 from typing import cast
 
 from dts_client.errors import DtsError
-from dts_client.http import Http, Refused
+from dts_client.http import Http
 from dts_tools.output.console import Cell, print_note
 from stage5_ops.automation.open_work.model import (
     JobWork,
     OpenWork,
     OpenWorkList,
     RepairRule,
-    days_of,
     is_certain,
     repair_command,
     superseded_advice,
@@ -39,7 +38,7 @@ _BECAUSE = {
 
 
 def rule_details(api: Http, job_id: str) -> list[tuple[str, Cell]]:
-    """Return the line of `dts job get` about a job's kind; none for a runner, or if the server is too old."""
+    """Return the line of `dts job get` about a job's kind; none for a runner, or if it can't be read."""
     try:
         rule = cast(RepairRule, api.ask("GET", f"/api/v1/jobs/{job_id}/repair-rule"))
     except DtsError:
@@ -59,13 +58,8 @@ def _describe_rule(rule: RepairRule) -> str:
 
 
 def ask_open_work(api: Http, query: list[tuple[str, str]]) -> OpenWorkList:
-    """Return the work with all reasons, as far as the server knows them. Raises DtsError."""
-    try:
-        return cast(OpenWorkList, api.ask("GET", PATH, query=[*query, ("allReasons", "true")]))
-    except Refused as refused:
-        if refused.status not in (400, 422):
-            raise
-    return cast(OpenWorkList, api.ask("GET", PATH, query=query))
+    """Return the work with all reasons. Raises DtsError."""
+    return cast(OpenWorkList, api.ask("GET", PATH, query=[*query, ("allReasons", "true")]))
 
 
 def read_open_work(api: Http, job_id: str = "") -> OpenWorkList | None:
@@ -73,9 +67,6 @@ def read_open_work(api: Http, job_id: str = "") -> OpenWorkList | None:
     try:
         return ask_open_work(api, [("job", job_id), ("limit", "1000")])
     except DtsError as error:
-        if isinstance(error, Refused) and error.code == "NOT_FOUND":
-            # The server is older than this command.
-            return OpenWorkList(jobs=[], total=0)
         print_note(f"warning: the open work can't be listed: {error}")
         return None
 
@@ -150,8 +141,8 @@ def describe_row(row: JobWork) -> str:
 
 def _name_days(work: OpenWork, among: Sequence[OpenWork]) -> str:
     """Return its days, and the parameters that tell it from other work of the same days, like a region."""
-    days = days_of(work)
-    alike = [other["params"] for other in among if days_of(other) == days]
+    days = work["days"]
+    alike = [other["params"] for other in among if other["days"] == days]
     differing = {name for params in alike for name, value in work["params"].items() if params.get(name) != value}
     own = [f"{name}={value}" for name, value in work["params"].items() if name in differing]
     return " ".join([*days, *own]) if days else ""
@@ -164,7 +155,7 @@ def describe_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
         text += f" for {days}"
     if work["leftOutByPause"]:
         text += f" (left out by {_name_pause(work)})"
-    if why := _REASONS.get(work.get("reason", "")):
+    if why := _REASONS.get(work["reason"]):
         text += f" ({why})"
     if work.get("maybeDone"):
         text += " (may have been done since the backup)"

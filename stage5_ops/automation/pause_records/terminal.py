@@ -15,7 +15,7 @@ def read_pauses(api: Http) -> PauseList:
     try:
         return cast(PauseList, api.ask("GET", PATH))
     except DtsError as error:
-        # An older server has no pauses, and a runner may not list them.
+        # The API of stage 4 has no pauses, and a runner may not list them.
         if not (isinstance(error, Refused) and error.code in ("NOT_FOUND", "FORBIDDEN")):
             print_note(f"warning: the pauses can't be listed: {error}")
         return PauseList(pauses=[], pausedSchedules=[])

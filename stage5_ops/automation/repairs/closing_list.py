@@ -17,7 +17,7 @@ from common.text.timestamps import to_seconds
 from stage5_ops.automation.gaps.left_out_store import LeftOutFollower, OwedRun
 from stage5_ops.automation.gaps.opening import owed_by_follower
 from stage5_ops.automation.jobs.chains import Chains
-from stage5_ops.automation.open_work.model import OpenWork, dates_in, days_of
+from stage5_ops.automation.open_work.model import OpenWork, dates_in
 from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
 
 LEFT_BY_LEADER = ("not-started", "unknown")
@@ -47,7 +47,7 @@ def piece_of(work: OpenWork) -> Piece:
         key=f"{work['jobId']}/{work['workId']}",
         jobId=work["jobId"],
         params=work["params"],
-        days=days_of(work),
+        days=work["days"],
         plannedAt=work["plannedAt"],
         work=work,
         leaders=[],
@@ -56,7 +56,7 @@ def piece_of(work: OpenWork) -> Piece:
 
 def in_order(work: Iterable[OpenWork]) -> list[OpenWork]:
     """Sort the work of one job by its day and then by its values, so that regions have the same order on each day."""
-    return sorted(work, key=lambda one: (days_of(one), str(sorted(one["params"].items())), one["plannedAt"]))
+    return sorted(work, key=lambda one: (one["days"], str(sorted(one["params"].items())), one["plannedAt"]))
 
 
 def jobs_of(keys: Sequence[str]) -> list[str]:

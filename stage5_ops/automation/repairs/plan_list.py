@@ -18,8 +18,8 @@ OTHER = "other"
 LARGEST_OPEN_GROUP = 6
 LINES_ON_SCREEN = 17
 _ORDER = (DOUBTFUL, "failed", "missed", "cancelled", *get_args(Reason), OTHER)
-_DOUBTS = ("repairs.other-values", "repairs.same-dates", "repairs.earlier-run", "repairs.maybe-done")
-"""The notes which say that the work may be done. Task-managers of earlier releases send `same-dates`."""
+_DOUBTS = ("repairs.other-values", "repairs.earlier-run", "repairs.maybe-done")
+"""The notes which say that the work may be done."""
 _ADVICE = "repairs.use-once"
 
 

@@ -171,7 +171,6 @@ class RepairStore:
         }
         for position, item in enumerate(items):
             values = asdict(item)
-            # Earlier releases can't read an item that has further values.
             fields[f"options:{position}"] = " ".join(values.pop("options"))
             fields[f"item:{position}"] = json.dumps(values)
             fields[f"progress:{position}"] = Progress("waiting").encode()

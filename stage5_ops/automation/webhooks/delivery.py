@@ -54,17 +54,13 @@ class Delivery:
 
     def document(self) -> dict[str, Any]:
         """Return it as JSON values, for RPC."""
-        fields = asdict(self) | {"body": b64encode(self.body).decode()}
-        # Task-managers of 0.5.0 refuse new fields. They read `event` only for GitHub, which has none of these.
-        lines = [self.event, fields.pop("key"), fields.pop("second_proof"), "1" if fields.pop("suspends") else ""]
-        return fields | {"event": "\n".join(lines).rstrip("\n")}
+        return asdict(self) | {"body": b64encode(self.body).decode()}
 
     @classmethod
     def of(cls, document: dict[str, Any]) -> Self:
         """The reverse of `document`."""
-        event, key, proof, suspends = [*str(document["event"]).split("\n"), "", "", ""][:4]
-        fields = document | {"body": b64decode(document["body"]), "event": event}
-        return cls(**fields, key=key, second_proof=proof, suspends=bool(suspends))
+        fields = document | {"body": b64decode(document["body"])}
+        return cls(**fields)
 
 
 def digest_of(content: bytes) -> str:

@@ -119,9 +119,7 @@ def _is_settled(api: "JobApi", listed: Sequence["OpenWork"], day: str) -> bool:
 
 def _is_for(work: "OpenWork", day: str) -> bool:
     """A date also matches the planned times of that day."""
-    from stage5_ops.automation.open_work.model import days_of
-
-    return any(day in (own, own.partition("T")[0]) for own in days_of(work))
+    return any(day in (own, own.partition("T")[0]) for own in work["days"])
 
 
 def _has_values(work: "OpenWork", params: Sequence[str]) -> bool:
@@ -152,7 +150,7 @@ def _open_work_of(api: "JobApi", job_id: str) -> list["OpenWork"]:
     except Refused as refused:
         if refused.code != "NOT_FOUND":
             raise
-        raise click.UsageError("this API has no open work: that needs `dts server` 0.21 or newer.") from None
+        raise click.UsageError("this API has no open work: that needs `dts server` or stage 5.") from None
     return [work for row in rows for work in row["work"]]
 
 

@@ -51,7 +51,7 @@ def days(ctx: click.Context, job_id: str | None, until: datetime | None, as_json
         except Refused as refused:
             if refused.code != "NOT_FOUND":
                 raise
-            raise click.UsageError("this API has no table of days: that needs `dts server` 0.22 or newer.") from None
+            raise click.UsageError("this API has no table of days: that needs `dts server` or stage 5.") from None
         if job_id and not table["jobs"] and not read_schedule(api.connection, job_id):
             api.require(job_id)
     if as_json:

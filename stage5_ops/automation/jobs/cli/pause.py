@@ -125,4 +125,4 @@ def _send(api: "JobApi", path: str, body: Mapping[str, Any]) -> Mapping[str, Any
     except Refused as refused:
         if refused.code != "NOT_FOUND":
             raise
-        raise click.UsageError("this API can't pause jobs: that needs `dts server` 0.21 or newer.") from None
+        raise click.UsageError("this API can't pause jobs: that needs `dts server` or stage 5.") from None

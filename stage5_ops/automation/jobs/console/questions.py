@@ -59,15 +59,14 @@ def ask_before_work(visit: PageRequest, work: CheckedWork | None, back: str, *, 
         return None
     if is_refused(work) and not visit.may("operator"):
         return None
-    # A task-manager of an earlier version knows only the job's own work.
-    if work.get("repeats", work["dated"] and needs_no_retry(work)):
-        return _question(visit, work, back, list(map(repeat_text, work.get("repeats", ()))), offer=offer)
+    if work["repeats"]:
+        return _question(visit, work, back, list(map(repeat_text, work["repeats"])), offer=offer)
     return None
 
 
 def is_refused(state: WorkState) -> bool:
     """Return whether `once` keeps a person from starting this work."""
-    return bool(state.get("once")) and (needs_no_retry(state) or state["reason"] == "unknown")
+    return state["once"] and (needs_no_retry(state) or state["reason"] == "unknown")
 
 
 def operator_may_insist(start: Handler) -> Handler:

@@ -85,7 +85,6 @@ class WaitingRun:
         run_id = self.run.workflow_id
         warnings = left_out_warnings(self._store.redis, self._store.keys, run_id, workflow, each)
         if outdated:
-            # Older processes can show only the `message`.
             record = {"kind": OLDER_REVISION, "steps": outdated, "message": "a step has an older revision of its job"}
             warnings += encode_warnings([record])
         plan = {

@@ -44,7 +44,6 @@ class Skips:
                 # Its author does not want it to run anyway.
                 return end
         name, when = _name(step), step.stored.when
-        # Older processes can show only the `message`.
         warning = {"kind": CLEAN_UP_SKIPPED, "step": name, "when": when, "message": clean_up_skipped(name, when)}
         return replace(end, fields={**end.fields, StoredTask.run_warning.name: encode_warnings([warning])})
 

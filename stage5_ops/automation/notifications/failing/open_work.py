@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from common.store.tasks import TaskStore
 from stage5_ops.automation.notifications.failing.series import Series
-from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, days_of, is_certain
+from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, is_certain
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.base.store.schedules import is_paused
@@ -29,7 +29,7 @@ def remaining_fields(store: TaskStore, owner: str, project: str) -> dict[str, ob
 
 def open_fields(row: JobWork) -> dict[str, object]:
     """Return the fields of a message. Work with several dates, like those of a period, is one entry."""
-    days = ["/".join(days_of(work)) for work in row["work"][:MOST_DAYS]]
+    days = ["/".join(work["days"]) for work in row["work"][:MOST_DAYS]]
     return {"openWork": row["count"], "openDays": list(filter(None, days))}
 
 
@@ -46,7 +46,7 @@ def read_undone_days(store: TaskStore, project: str) -> dict[str, JobWork]:
 def undone_fields(row: JobWork) -> dict[str, object]:
     """Return the entry of a reminder for a row of `read_undone_days`."""
     named = row["work"][:MOST_DAYS]
-    days = [{"day": "/".join(days_of(work)) or work["plannedAt"], "reason": work["reason"]} for work in named]
+    days = [{"day": "/".join(work["days"]) or work["plannedAt"], "reason": work["reason"]} for work in named]
     return {"job": row["jobId"], "count": row["count"], "days": days}
 
 

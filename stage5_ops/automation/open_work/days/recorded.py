@@ -112,7 +112,7 @@ def newest_first(job_id: str, records: Sequence[Record]) -> list[WorkRun]:
 
 def _by_work(row: StoredRow) -> dict[str, _Records]:
     found: dict[str, _Records] = defaultdict(_Records)
-    # An earlier release can open work without removing it from `undone`, so `open` has to come later.
+    # An earlier release may have opened work without removing it from `undone`, so `open` has to come later.
     for name, text in sorted(row["records"].items(), reverse=True):
         kind, _, work_id = name.partition(":")
         record = json.loads(text)

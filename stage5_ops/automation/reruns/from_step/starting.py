@@ -29,7 +29,6 @@ def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: st
     if follows := old.stored.due_start or old.stored.first_due_start:
         fields += [StoredRun.first_due_start.name, follows, StoredRun.followed_name.name, old.stored.followed_name]
     if rerun.waived:
-        # Older processes can show only the `message`.
         waiver = {"kind": WAIVED, "run": old.name, "by": by, "message": f"{by} has waived a step"}
         fields += [StoredRun.warnings_json.name, encode_warnings(waiver | {"step": name} for name in rerun.waived)]
     cause = Cause(

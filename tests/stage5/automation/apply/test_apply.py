@@ -13,8 +13,6 @@ from dts_client import Client
 from dts_client.http import Refused
 from dts_tools.lab.until import until
 from stage5_ops.automation.apply.keys import lock_key
-from stage5_ops.automation.apply.operations import REFERENCE
-from stage5_ops.automation.jobs.references.checks import BrokenReference
 from tests.stage5.agents.joined.servers import Site
 
 pytestmark = pytest.mark.long
@@ -129,11 +127,6 @@ def test_a_change_that_would_break_a_schedule_is_reported_with_the_way_out(site:
         "schedule r-daily: it could not run any more (it names the job 'r'). Change or delete it first"
     )
     assert commands(client, "r")["r"] == "true"
-
-
-def test_a_broken_reference_from_a_task_manager_of_0_5_0_names_its_objects() -> None:
-    message = "schedule 'daily': it could not run any more (it names the job 'r'). Change or delete it first"
-    assert REFERENCE.read(message) == BrokenReference(message, "schedule", "daily", ["r"])
 
 
 def test_a_file_that_is_unreadable_causes_no_errors_in_others(client: Client, tmp_path: Path) -> None:

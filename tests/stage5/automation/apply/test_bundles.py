@@ -135,7 +135,7 @@ def test_a_changed_file_makes_one_revision_and_a_dry_run_stores_nothing(site: Si
 def test_a_client_that_sends_no_files_is_refused_with_advice(site: Site) -> None:
     body = {"source": "old", "files": [{"name": "a", "text": JOB + "files: [run]"}]}
     (error,) = site.request("POST", "/api/v1/apply", body).json()["errors"]
-    assert (error["line"], "version 0.6.0" in error["message"]) == (3, True)
+    assert (error["line"], "Use `dts apply`" in error["message"]) == (3, True)
 
 
 def test_the_console_leads_from_a_revision_to_the_changed_lines(site: Site, chrome: Any, tmp_path: Path) -> None:

@@ -68,7 +68,7 @@ def test_cursors_patterns_and_failures_stay_in_the_chosen_project(service: TaskS
     jobs = StoreJobs.on(team).jobs
     assert [jobs(1)["cursor"], jobs(1, "billing-a")["cursor"], team.schedules(4)[1]] == ["billing-a", "", ""]
     assert ids(jobs(50, patterns=["*-a"])["jobs"]) == ["billing-a"]
-    failing = StoreJobListing.on(team).jobs_and_schedules(50, "", "", True)
+    failing = StoreJobListing.on(team).job_list(50, only="failing")
     assert (ids(failing["jobs"]), failing["failing"]) == (["billing-b"], 1)
 
 

@@ -10,7 +10,7 @@ from common.features.schedules.timing import format_time
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.gaps.services import LeftOutScan
 from stage5_ops.automation.jobs.flows.followers import Followers
-from stage5_ops.automation.open_work.model import OpenWork, WorkState, days_of
+from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.jobs.flows.stepped import Flows
@@ -80,7 +80,7 @@ class Nights(Flows):
         """Return all work that is not done, with its reason."""
         LeftOutScan(self.store).step()
         rows = self.operations.open_work(all_reasons=True)["jobs"]
-        return sorted(" ".join([work["jobId"], *days_of(work), work["reason"]]) for row in rows for work in row["work"])
+        return sorted(" ".join([work["jobId"], *work["days"], work["reason"]]) for row in rows for work in row["work"])
 
     def follow(self) -> str:
         Followers(self.store, "manager-1").step()
@@ -91,7 +91,7 @@ class Nights(Flows):
         return [work for row in self.operations.open_work()["jobs"] for work in row["work"]]
 
     def owed(self) -> list[str]:
-        return [" ".join([work["jobId"], *days_of(work)]) for work in self.open()]
+        return [" ".join([work["jobId"], *work["days"]]) for work in self.open()]
 
     def state(self, task_id: str) -> WorkState:
         return self.operations.done_by([f"task:{task_id}"])[f"task:{task_id}"]

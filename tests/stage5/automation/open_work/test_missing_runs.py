@@ -5,7 +5,6 @@ import re
 import pytest
 from redis import Redis
 
-from common.domain.errors import UnknownMethod
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -133,13 +132,3 @@ def test_a_project_counts_only_its_jobs(nights: Nights, browser: Browser) -> Non
     assert StoreWorkPages.on(member(nights.service, shop="viewer")).missing_runs() == {"shop-stock": 1}
     assert re.findall(r">(\d+) missing<", browser.get("/projects").text) == ["3", "1"]
     assert re.findall(r">(\d+) missing<", browser.followed_to_end(browser.get("/projects/shop")).text) == ["1"]
-
-
-def test_older_task_managers_give_the_same_count(browser: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
-    def unknown(*_: object) -> None:
-        raise UnknownMethod("there is no such method")
-
-    monkeypatch.setattr("stage5_ops.automation.open_work.console.operations.count_missing", unknown)
-    page = browser.get("/").text
-    assert headline(page) == "3 runs are missing in 2 jobs"
-    assert "db1 is down" in failures(page)

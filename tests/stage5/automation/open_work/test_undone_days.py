@@ -7,7 +7,6 @@ from common.features.schedules.runs import BACKFILL
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.gaps.services import LeftOutScan
 from stage5_ops.automation.jobs.flows.followers import Followers
-from stage5_ops.automation.open_work.model import days_of
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
 
@@ -71,7 +70,7 @@ def test_closing_a_day_names_the_followers_that_owe_it(nights: Nights) -> None:
 
     closed = nights.operations.close_work("pay", None, "done in psql", ANN)
 
-    assert [(work["jobId"], days_of(work)) for work in closed["undone"]] == [("report", [MONDAY])]
+    assert [(work["jobId"], work["days"]) for work in closed["undone"]] == [("report", [MONDAY])]
     assert (nights.undone(), nights.owed()) == ([f"report {MONDAY} not-started"], [])
     nights.finish(nights.run("report", day=MONDAY))
     assert nights.undone() == []
@@ -103,7 +102,7 @@ def test_the_day_of_a_running_run_can_be_closed_before_its_cancel_ends(nights: N
     attempt = nights.backend.run(run, "agent-1")
     nights.service.cancel([run], ANN)
     (work,) = nights.operations.left_by_cancel([run])["work"]
-    assert (days_of(work), work["followers"]) == ([MONDAY], ["report"])
+    assert (work["days"], work["followers"]) == ([MONDAY], ["report"])
 
     nights.operations.close_work("pay", [work["workId"]], "paid at the bank", ANN)
     nights.backend.ends(attempt, stopped_result(end, None, 60))

@@ -10,7 +10,6 @@ from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
 from stage5_ops.automation.gaps import owed_runs
 from stage5_ops.automation.gaps.services import LeftOutScan
-from stage5_ops.automation.open_work.model import days_of
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.store import RepairStore
@@ -42,7 +41,7 @@ def resume(morning: Morning, pause_id: str) -> Any:
 def owed(morning: Morning) -> list[str]:
     LeftOutScan(morning.store).step()
     rows = morning.get("open-work")["jobs"]
-    return sorted(f"{row['jobId']} {days_of(work)[0][9:16]}" for row in rows for work in row["work"])
+    return sorted(f"{row['jobId']} {work['days'][0][9:16]}" for row in rows for work in row["work"])
 
 
 @both_shapes

@@ -5,7 +5,6 @@ from unittest.mock import create_autospec
 
 import pytest
 
-from common.domain.errors import UnknownMethod
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.index_store import WorkIndex
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -214,22 +213,3 @@ def test_a_full_plan_reads_only_what_it_takes_and_counts_the_rest(
     assert (len(plan["notDone"]), plan["moreNotDone"], plan["more"]) == (3, 28, 0)
     plan = repairs.plan_repair(choose=["missed"])
     assert ([work["params"]["day"][-2:] for work in plan["runs"]], plan["more"]) == (["01", "02", "03"], 29)
-
-
-@pytest.mark.usefixtures("bad_week")
-def test_the_page_works_with_task_managers_of_the_previous_release(
-    nights: Nights, browser: Browser, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def refuse(*_: object, **__: object) -> None:
-        raise UnknownMethod("listWorkToRepair")
-
-    monkeypatch.setattr("stage5_ops.automation.repairs.planning.Planner.work_list", refuse)
-    plan = PlanForm.at(browser, "job=pay")
-    assert plan.groups() == {
-        "Failed": [f"[x] pay {MONDAY}"],
-        "Other runs": [f"[] pay {TUESDAY}", f"[] pay {WEDNESDAY}"],
-    }
-    assert "its time was missed" in plan.row_text(TUESDAY)
-    plan.click_row(TUESDAY)
-    plan.send()
-    assert repaired(nights) == [f"pay {MONDAY}", f"pay {TUESDAY}"]

@@ -5,7 +5,6 @@ import re
 
 import pytest
 
-from common.domain.errors import Rejected
 from stage5_ops.access.tokens.operations import issue
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, REPORT, play, put
@@ -82,19 +81,6 @@ def test_a_runner_starts_its_job_and_follows_only_links_that_it_may_open(
     assert (listed(start), ">lena " in run, "./report" in form + run) == (["report"], True, False)
     links = set(re.findall(r'<a [^>]*href="(/[^"]*)"', runner.get("/").text + start + form + run))
     assert [link for link in links if runner.get(html.unescape(link)).status >= 400] == []
-
-
-def test_with_older_task_managers_it_says_that_it_is_incomplete(
-    browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def unknown(*_: object) -> None:
-        raise Rejected("unknown method; the caller has another version of dts")
-
-    put(backend, "tidy", PLAIN)
-    for method, left in (("job_list", ["tidy"]), ("jobs", [])):
-        monkeypatch.setattr(backend.service, method, unknown, raising=False)
-        page = browser.get(f"/jobs?cursor={method}").text
-        assert (listed(page), "list is incomplete" in page) == (left, True)
 
 
 def test_names_are_sorted_by_pinyin_and_by_their_numbers(browser: Browser, backend: ConsoleBackend) -> None:

@@ -62,4 +62,4 @@ def test_it_says_why_there_is_no_table(dts: Dts, monkeypatch: pytest.MonkeyPatch
     assert [dts("job", "days", "--until", day).exit_code for day in ("monday", "0001-01-01")] == [2, 2]
 
     monkeypatch.setattr(terminal, "PATH", "/api/v1/unknown-to-this-server")
-    assert "needs `dts server` 0.22 or newer" in dts("job", "days").stderr
+    assert "needs `dts server` or stage 5" in dts("job", "days").stderr
