@@ -69,7 +69,7 @@ def main() -> None:
         measure("dts schedule list, first", lambda: dts("list"), "\n", count)
         measure("dts schedule list", lambda: dts("list"), "\n", count)
         measure("API, a page of 1,000", lambda: get("/api/v1/schedules?limit=1000"), '"revision"', min(count, 1000))
-        measure("console, a page of 250", lambda: get("/schedules"), "<tr data-key", min(count, 250))
+        measure("console, a page of 250", lambda: get("/jobs"), "<tr data-key", min(count, 250))
         measure("import again", lambda: imported(lines), "\tunchanged\t", count)
         measure("prune all but one", lambda: imported(lines[:1], "--prune"), "\tdeleted\t", count - 1)
 

@@ -22,7 +22,7 @@ PATHS = (
     *["/tasks?status=RUNNING"] * 4,
     *["/tasks?status=FAILED"] * 4,
     *["/agents"] * 4,
-    *["/agents/agent-1", "/system", "/schedules"] * 2,
+    *["/agents/agent-1", "/system", "/jobs"] * 2,
     *("/workflows", "/notifications"),
 )
 RUNNING = 5

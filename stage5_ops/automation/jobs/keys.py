@@ -1,9 +1,5 @@
 """The Redis keys of jobs. The scripts that create and delete tasks also build `job:<id>` and `job:<id>:runs`."""
 
-from stage5_ops.base.job_keys import JobKeys
-
-__all__ = ["KEYS", "JobKeys"]
-
 KEYS = {
     "job:<id>": ("hash", "a job: its definition (spec, JSON), its revision, and who changed it when"),
     "after:due": ("zset", "`<follower> <run> <its creation>` of the runs that `after` must start, by next try (ms)"),

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 PAGES = (
     *("/", "/tasks", "/tasks?status=FAILED", "/tasks/runs", "/tasks/fails", "/tasks/new", "/jobs?name=fails"),
-    *("/schedules", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
+    *("/jobs", "/schedules/nightly", "/schedules/nightly/edit", "/workflows", "/workflows/build"),
     "/schedules/nightly/backfill?from=2026-01-01T00:00&until=2026-01-03T00:00",
     *("/jobs/release", "/tokens", "/me", "/calendars", "/calendars/office?year=2150"),
     *("/jobs", "/jobs/report", "/jobs/report/definition", "/jobs/report/edit", "/new-job"),

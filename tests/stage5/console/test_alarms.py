@@ -53,7 +53,7 @@ def test_every_page_says_what_is_wrong_and_links_to_the_manual(
 ) -> None:
     backend.submit("t")
     backend.service.around = CALM | around
-    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/schedules"):
+    for path in ("/", "/tasks", "/tasks/t", "/tasks/new", "/agents", "/system", "/jobs"):
         text = browser.get(path).text
         assert message in banner(text), path
     assert f'href="/troubleshooting/{kind}"' in text

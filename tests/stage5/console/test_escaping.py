@@ -19,7 +19,7 @@ PAGES = (
     "/tasks?name=%22%3E%3Cscript%3E&tag=a%3A%3Cb%3E",
     "/tasks/t",
     "/tasks/new",
-    "/schedules",
+    "/jobs",
     "/schedules/s",
     "/schedules/s/edit",
     "/new-job?schedule=s",

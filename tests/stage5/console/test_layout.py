@@ -69,7 +69,7 @@ def fill(backend: ConsoleBackend) -> list[str]:
     return [
         *("/jobs", "/jobs?search=nightly", f"/jobs/{LONG}", f"/jobs/{LONG}/definition", f"/tasks/{of_job}"),
         *("/", "/tasks", "/tasks/new", f"/tasks/{runs[LONG]['taskId']}", f"/jobs?name={LONG}"),
-        *("/schedules", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
+        *("/jobs", f"/schedules/{LONG}", "/schedules/nightly-etl", f"/schedules/{LONG}/edit"),
         *("/workflows", f"/workflows/{runs['nightly-etl']['workflowId']}", "/notifications"),
         *("/agents", f"/agents/{AGENT}", "/system", "/dead-letters", "/audit"),
     ]

@@ -16,7 +16,7 @@ def test_neither_a_new_schedule_nor_an_outdated_form_replaces_a_schedule(
     backend.service.put_schedule("night", Schedule.of({"every": "1d", "task": {"content": "./dump"}}), "ann")
     browser = make_api().browser()
     key = browser.form_key()
-    form = {"scheduleId": "night", "every": "1h", "content": "date"}
+    form = {"scheduleId": "night", "repeat": "every", "every": "1h", "content": "date"}
 
     assert "already exists" in browser.post("/schedules/new", key, **form).text
     assert browser.post("/schedules/new", key, revision="7", **form).status == 303

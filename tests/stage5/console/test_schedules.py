@@ -21,33 +21,38 @@ def nightly(backend: ConsoleBackend) -> ConsoleBackend:
 
 
 def test_the_form_shows_a_preview_of_the_next_times(browser: Browser) -> None:
-    response = browser.get("/schedules/preview?cron=30+2+*+*+*&timezone=Europe/Berlin").text
+    response = browser.get("/schedules/preview?repeat=cron&cron=30+2+*+*+*&timezone=Europe/Berlin").text
     assert "At 02:30 every day" in response
     assert response.count("<time") == 5
-    assert "five fields" in browser.get("/schedules/preview?cron=30+2+*").text
+    assert "five fields" in browser.get("/schedules/preview?repeat=cron&cron=30+2+*").text
     assert "are shown here" in browser.get("/schedules/preview").text
 
 
 def test_a_schedule_can_be_created_and_shown(browser: Browser, backend: ConsoleBackend) -> None:
     saved = browser.post(
-        "/schedules/new", scheduleId="nightly", cron="30 2 * * *\n0 9 * * MON", content="backup", overlap="queue"
+        "/schedules/new",
+        scheduleId="nightly",
+        repeat="cron",
+        cron="30 2 * * *\n0 9 * * MON",
+        content="backup",
+        overlap="queue",
     )
     assert saved.headers["Location"] == "/schedules/nightly"
     found = backend.service.schedule("nightly")
     assert found
     assert found["cron"] == ["30 2 * * *", "0 9 * * MON"]
     assert found["overlap"] == "queue"
-    assert "nightly" in browser.get("/schedules").text
+    assert "nightly" in browser.get("/jobs").text
     assert "queue one run" in browser.get("/schedules/nightly").text
 
 
 @pytest.mark.usefixtures("nightly")
 def test_errors_are_shown_above_the_form(browser: Browser) -> None:
-    wrong = browser.post("/schedules/new", scheduleId="x", cron="0 0 30 2 *", content="backup")
+    wrong = browser.post("/schedules/new", scheduleId="x", repeat="cron", cron="0 0 30 2 *", content="backup")
     assert wrong.status == 422
     assert "no month has such a day" in wrong.text
     assert "backup" in wrong.text
-    taken = browser.post("/schedules/new", scheduleId="nightly", cron="0 0 * * *", content="backup")
+    taken = browser.post("/schedules/new", scheduleId="nightly", repeat="cron", cron="0 0 * * *", content="backup")
     assert (taken.status, "already" in taken.text) == (422, True)
 
 
@@ -56,7 +61,13 @@ def test_editing_keeps_fields_that_the_form_does_not_have_and_changes_of_others(
 ) -> None:
     seen = nightly.service.schedule("nightly")
     assert seen
-    changed = {"scheduleId": "nightly", "cron": "0 3 * * *", "content": "backup --all", "revision": seen["revision"]}
+    changed = {
+        "scheduleId": "nightly",
+        "repeat": "cron",
+        "cron": "0 3 * * *",
+        "content": "backup --all",
+        "revision": seen["revision"],
+    }
     assert "30 2 * * *" in browser.get("/schedules/nightly/edit").text
     browser.post("/schedules/new", **changed)
     found = nightly.service.schedule("nightly")
@@ -75,7 +86,7 @@ def test_a_schedule_can_be_paused_resumed_run_and_deleted(browser: Browser) -> N
     assert "Schedule resumed" in browser.get("/schedules/nightly").text
     assert browser.post("/schedules/nightly/run").headers["Location"].startswith("/tasks/nightly.")
     browser.post("/schedules/nightly/delete")
-    assert "nightly removed" in browser.get("/schedules").text
+    assert "nightly removed" in browser.get("/jobs").text
     assert browser.get("/schedules/nightly").status == 404
 
 
@@ -87,7 +98,7 @@ def rows(page: str) -> dict[str, str]:
 
 def test_the_list_shows_the_last_result_and_the_command(browser: Browser, backend: ConsoleBackend) -> None:
     add_sample_schedules(backend)
-    listed = rows(browser.get("/schedules").text)
+    listed = rows(browser.get("/jobs").text)
     assert "1 missing" in listed["backup-database"]
     assert "pg_dump shop | gzip > /backup/" in listed["backup-database"]
     assert "Success" in listed["backup-files"]
@@ -101,11 +112,11 @@ def test_the_list_can_be_searched_and_the_next_page_keeps_the_search(
     browser: Browser, backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     add_sample_schedules(backend)
-    assert list(rows(browser.get("/schedules?search=+CERTBOT").text)) == ["renew-certificates"]
-    assert list(rows(browser.get("/schedules?failing=1").text)) == ["backup-database", "nightly-etl"]
-    assert "No job matches" in browser.get("/schedules?search=%3Cb%3E").text
+    assert list(rows(browser.get("/jobs?search=+CERTBOT").text)) == ["renew-certificates"]
+    assert list(rows(browser.get("/jobs?failing=1").text)) == ["backup-database", "nightly-etl"]
+    assert "No job matches" in browser.get("/jobs?search=%3Cb%3E").text
     monkeypatch.setattr("stage5_ops.automation.jobs.console.job_list.LISTED", 1)
-    (following,) = re.findall(r'rel="next" href="([^"]+)"', browser.get("/schedules?search=backup").text)
+    (following,) = re.findall(r'rel="next" href="([^"]+)"', browser.get("/jobs?search=backup").text)
     last = browser.get(html.unescape(following)).text
     assert (list(rows(last)), 'rel="next"' in last) == (["backup-files"], False)
 
@@ -115,7 +126,7 @@ def test_only_operators_get_a_run_button_in_the_list(guarded: ConsoleApp, tokens
     for token, may in ((tokens.viewer, False), (tokens.operator, True)):
         browser = guarded.browser()
         browser.log_in(token)
-        assert ('action="/schedules/nightly/run"' in browser.get("/schedules").text) is may
+        assert ('action="/schedules/nightly/run"' in browser.get("/jobs").text) is may
 
 
 @pytest.mark.usefixtures("nightly")

@@ -42,7 +42,7 @@ def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
     menu = {page.path for page in PAGES if page.method == "GET" and re.fullmatch(r"/[a-z-]*", page.path)}
     table = (DOCS / "reference/pages.md").read_text()
     named = set(re.findall(r"^\| [^|]+ \| `(/[a-z-]*)` \|", table, re.MULTILINE))
-    assert menu - {"/login", "/language", "/schedules", "/tasks", "/workflows"} == named
+    assert menu - {"/login", "/language", "/tasks", "/workflows"} == named
 
 
 @pytest.fixture

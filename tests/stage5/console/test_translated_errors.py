@@ -74,7 +74,7 @@ def test_the_trouble_of_a_schedule_is_explained(browser: Browser, backend: Conso
     backend.redis.hset("schedule:nightly", "waiting", "20200101T000000Z")
     backend.redis.zadd("schedules:next", {"nightly": 0})
     ScheduleScan(backend.store, Term("leader", 1), SystemClock()).step()
-    for path in ("/", "/jobs/nightly", "/schedules"):
+    for path in ("/", "/jobs/nightly", "/jobs"):
         assert "tasks.a：作业 'step' 不存在" in html.unescape(browser.get(path, **CHINESE).text), path
         assert "tasks.a: there is no job 'step'" in html.unescape(browser.get(path).text)
 

@@ -186,7 +186,10 @@ def test_a_schedule_says_why_it_skipped_a_run(browser: Browser, backend: Console
 
 def test_the_form_of_a_schedule_explains_a_wrong_expression(browser: Browser) -> None:
     browser.get("/language?to=zh-CN&back=/schedules")
-    assert "25 不是有效的小时" in browser.post("/schedules/new", scheduleId="x", cron="0 25 * * *", content="true").text
+    assert (
+        "25 不是有效的小时"
+        in browser.post("/schedules/new", scheduleId="x", repeat="cron", cron="0 25 * * *", content="true").text
+    )
 
 
 def test_ids_arrive_with_the_answer_of_a_task_manager() -> None:

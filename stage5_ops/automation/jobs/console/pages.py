@@ -37,7 +37,6 @@ TEMPLATE_GLOBALS = {
 TEMPLATE_GLOBALS |= {"commit_text": commit_text, "commits_of": commits_of, "retry_notes": retry_notes}
 PAGES = [
     PageRoute("GET", "/jobs", role_of(StoreJobs.jobs), list_jobs),
-    PageRoute("GET", "/schedules", role_of(StoreJobs.jobs), list_jobs),
     PageRoute("GET", "/jobs/<job_id>", role_of(StoreJobs.job), show_job),
     PageRoute("POST", "/jobs/<job_id>/run", role_of(StoreJobs.run_job), run_job, tall=True),
     PageRoute("GET", "/jobs/<job_id>/runs/<number>", role_of(StoreJobs.job_run), open_run),

@@ -14,7 +14,7 @@ from stage5_ops.automation.jobs.flows.keys import WAKEUP
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.reuse import Reuse
 from stage5_ops.automation.jobs.flows.steps import Kind
-from stage5_ops.automation.jobs.keys import JobKeys
+from stage5_ops.base.job_keys import JobKeys
 
 KINDS: Mapping[str, Callable[[TaskStore, str], Kind]] = {FOR_EACH: ForEach, JOB: ChildRuns, REUSE: Reuse}
 

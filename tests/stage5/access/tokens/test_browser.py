@@ -30,7 +30,7 @@ def test_an_admin_creates_copies_and_revokes_a_token(
 ) -> None:
     page = log_in(chrome, api, admin)
     page.resize(width, height)
-    for path in (f"/language?to={language}", "/tasks", "/schedules", "/tokens"):
+    for path in (f"/language?to={language}", "/tasks", "/jobs", "/tokens"):
         page.open(path)
         assert page.run(FAULTS) == [], path
     page.type("input[name=name]", NAME)

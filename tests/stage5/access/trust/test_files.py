@@ -125,7 +125,9 @@ def test_the_form_of_a_schedule_keeps_its_files_and_takes_no_others(shop: Shop) 
     shop.do(ADMIN, "PUT", "schedules/s", **HOURLY, task=PLAIN, files=shop.checked)
     revision = shop.do(ADMIN, "GET", "schedules/s")["revision"]
 
-    shop.browser(ADMIN).post("/schedules/new", scheduleId="s", cron="0 3 * * *", revision=revision, files=shop.other)
+    shop.browser(ADMIN).post(
+        "/schedules/new", scheduleId="s", repeat="cron", cron="0 3 * * *", revision=revision, files=shop.other
+    )
 
     stored = shop.do(ADMIN, "GET", "schedules/s")
     assert (stored["cron"], stored["files"]) == ("0 3 * * *", shop.checked)

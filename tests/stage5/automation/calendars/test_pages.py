@@ -17,7 +17,7 @@ from tests.stage5.console.conftest import Browser, ConsoleBackend, backend, brow
 __all__ = ["backend", "browser", "make_api"]
 
 DAYS = {"holidays": {"2150-01-01": "<b>New Year</b>"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
-FORM = {"cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
+FORM = {"repeat": "cron", "cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
 
 
 @pytest.fixture(autouse=True)
@@ -62,7 +62,7 @@ def test_the_console_does_not_change_a_calendar_from_a_file(browser: Browser, ba
 def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
     browser: Browser, backend: ConsoleBackend
 ) -> None:
-    path = "/schedules/preview?cron=0+9+*+*+*&calendar=cn&workday=1&from=2150-01-01T00:00Z"
+    path = "/schedules/preview?repeat=cron&cron=0+9+*+*+*&calendar=cn&workday=1&from=2150-01-01T00:00Z"
     assert "holiday: <b>New Year</b>" in html.unescape(browser.get(path).text)
     assert "不是当月第 1 个工作日" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
     saved = browser.followed(browser.post("/schedules/new", scheduleId="s", content="x", workday="-1", **FORM))
@@ -74,7 +74,7 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_calendar(
 
 @pytest.mark.long
 def test_the_form_of_a_schedule_previews_stores_and_keeps_the_rule_for_days_off(browser: Browser) -> None:
-    path = "/schedules/preview?cron=0+9+1+*+*&calendar=cn&onDayOff=next&from=2150-01-01T00:00Z"
+    path = "/schedules/preview?repeat=cron&cron=0+9+1+*+*&calendar=cn&onDayOff=next&from=2150-01-01T00:00Z"
     assert "周末；改到 2150-02-02 运行" in browser.get(path, **{"Accept-Language": "zh-CN"}).text
     saved = browser.followed(browser.post("/schedules/new", scheduleId="s", content="x", onDayOff="next", **FORM))
     assert "run on the next working day" in saved.text
@@ -85,7 +85,13 @@ def test_the_form_of_a_schedule_previews_stores_and_keeps_the_rule_for_days_off(
 def test_a_change_that_repeats_a_run_is_saved_with_a_note(browser: Browser) -> None:
     past = datetime.now(UTC).date() - timedelta(days=5)
     browser.post(
-        "/schedules/new", scheduleId="s", content="x", onDayOff="next", calendar="cn", cron=f"0 9 {past.day} * *"
+        "/schedules/new",
+        scheduleId="s",
+        content="x",
+        onDayOff="next",
+        calendar="cn",
+        repeat="cron",
+        cron=f"0 9 {past.day} * *",
     )
     saved = browser.post("/calendars/cn", first=str(past), last=str(past + timedelta(days=9)), mark="holiday")
     assert "repeats a run" in browser.followed(saved).text

@@ -12,7 +12,7 @@ from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.automation.jobs.console.sample_jobs import start
 from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
-from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 from tests.stage5.console.conftest import browser as browser  # noqa: PLC0414
 from tests.stage5.console.conftest import guarded as guarded  # noqa: PLC0414
 from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
@@ -38,6 +38,13 @@ def nights(redis: Redis, monkeypatch: pytest.MonkeyPatch) -> Nights:
 @pytest.fixture
 def backend(nights: Nights) -> ConsoleBackend:
     return nights.backend
+
+
+def close_first(browser: Browser, path: str, note: str) -> PageResponse:
+    """Send the page that closes work, with a tick in its first row only."""
+    page = browser.get(path).text
+    first, *_ = re.findall(r'name="close" value="([^"]+)"', page)
+    return browser.post("/days/close", shown=first, close=first, note=note)
 
 
 def hidden(page: str) -> dict[str, str]:
@@ -121,9 +128,9 @@ def test_an_undone_day_needs_attention_until_it_is_closed(nights: Nights, browse
     assert "<h1>1 run is missing<" in page
     assert "Recovered" not in page
     work_id = nights.open()[0]["workId"]
-    assert "Write a note" in browser.post("/jobs/pay/close", work=work_id, note=" ").text
-    assert "Select the work" in browser.post("/jobs/pay/close", note="paid").text
-    page = browser.followed(browser.post("/jobs/pay/close", work=work_id, note="<b>by cheque")).text
+    assert "Write a note" in close_first(browser, "/jobs/pay/close", " ").text
+    assert "Select the work" in browser.post("/days/close", shown=f"pay/{work_id}", note="paid").text
+    page = browser.followed(close_first(browser, "/jobs/pay/close", "<b>by cheque")).text
     assert "is missing<" not in page
     assert "&lt;b&gt;by cheque" in browser.post(f"/tasks/{monday}/retry").text
     assert nights.ready() == []

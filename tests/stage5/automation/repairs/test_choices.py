@@ -122,14 +122,14 @@ def test_an_old_version_is_not_shipped_over_a_newer_one_unless_chosen(morning: M
     assert morning.states(morning.repair(morning.plan(choose=[left["choice"]])["runs"])) == ["running"]
 
 
-def test_the_form_of_an_earlier_release_chooses_a_cancelled_day(morning: Morning) -> None:
+def test_a_link_chooses_a_cancelled_day_without_followers(morning: Morning) -> None:
     morning.follower("mail", "pay")
     cancel_a_night(morning)
     browser = morning.browser("ann")
     choice = morning.plan()["notDone"][0]["choice"]
 
-    page = browser.post("/repairs/new", job="pay", choose=choice, followers="no").text
-    browser.post("/repairs", keys=hidden(page)["keys"])
+    page = browser.get(f"/repairs/new?job=pay&choose={choice}&followers=no").text
+    browser.post("/repairs", **hidden(page), followers="no")
     assert morning.rounds() == [["pay 2"]]
 
 
@@ -142,5 +142,5 @@ def test_a_resume_offers_earlier_failures_too_and_one_run_at_a_time(morning: Mor
 
     page = browser.followed(browser.post(f"/pauses/{pause_id}/resume", all="1")).text
     assert 'name="one-at-a-time" checked' in page
-    browser.post("/repairs", keys=hidden(page)["keys"], **{"one-at-a-time": "on"})
+    browser.post("/repairs", **hidden(page), **{"one-at-a-time": "on"})
     assert morning.rounds() == [["pay 2"], ["report 3"]]

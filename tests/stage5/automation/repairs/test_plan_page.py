@@ -66,15 +66,6 @@ def test_the_ticked_rows_can_be_closed_instead(nights: Nights, browser: Browser)
     assert repaired(nights) == []
 
 
-def test_the_form_of_an_earlier_release_still_closes_the_days_of_a_pause(nights: Nights, browser: Browser) -> None:
-    fail(nights, "pay", MONDAY)
-    nights.leave_out("pay", TUESDAY)
-    nights.pauses.resume_jobs(["pay"], "", "ann")
-    assert PlanForm.at(browser).groups()["Job paused"] == [f"[x] pay {TUESDAY}"]
-    browser.post("/repairs/decline", work=f"pay {nights.open()[1]['workId']};")
-    assert nights.owed() == [f"pay {MONDAY}"]
-
-
 @pytest.fixture
 def open_follower(nights: Nights) -> None:
     """The mail of Monday has failed, and so has a later payout for that day."""

@@ -2,13 +2,14 @@
 
 import html
 import re
+from urllib.parse import urlencode
 
 import pytest
 
 from stage5_ops.automation.gaps.services import LeftOutScan
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.random_runs.clock import DAY
-from tests.stage5.automation.open_work.test_pages import hidden
+from tests.stage5.automation.open_work.test_pages import close_first, hidden
 from tests.stage5.automation.repairs.test_choices import cancel_a_night
 from tests.stage5.automation.repairs.test_repairs import Morning
 from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
@@ -34,7 +35,7 @@ def not_done(page: str) -> list[str]:
 
 def tick(browser: Browser, *cells: str) -> str:
     """Return the plan for these cells."""
-    return browser.post("/repairs/new", day=list(cells), **{"ticked-days": "yes"}).text
+    return browser.get("/repairs/new?" + urlencode({"day": cells}, doseq=True)).text
 
 
 def follow(browser: Browser, page: str, link_id: str) -> str:
@@ -76,7 +77,7 @@ def test_a_closed_day_shows_its_note_and_its_follower_owes_the_day(morning: Morn
     morning.bad_nights(2)
     browser = morning.browser("ann")
 
-    browser.post("/days/close", day=["pay/2027-03-02"], note="paid at the bank")
+    close_first(browser, "/days/close?day=pay/2027-03-02", "paid at the bank")
 
     assert not_done(browser.get("/days").text) == ["pay/2027-03-03", "mail/2027-03-02"]
     assert "paid at the bank" in browser.get("/days/pay/2027-03-02").text
@@ -115,10 +116,9 @@ def test_deleting_a_paused_job_mentions_its_left_out_days(morning: Morning) -> N
     assert "has left out some days" in browser.post("/jobs/pay/delete", ask="1", revision="1").text
 
 
-def test_no_tick_plans_nothing(morning: Morning) -> None:
+def test_a_cell_without_open_work_plans_nothing(morning: Morning) -> None:
     morning.bad_nights(1)
     browser = morning.browser("ann")
-    assert "No row was ticked" in browser.followed(browser.post("/repairs/new", **{"ticked-days": "yes"})).text
     assert 'name="keys"' not in tick(browser, "pay/2027-03-01")
 
 

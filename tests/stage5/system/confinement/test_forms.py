@@ -11,7 +11,7 @@ from tests.stage5.system.confinement.conftest import Teams
 
 def test_a_refused_name_comes_back_in_its_form(teams: Teams) -> None:
     forms = {
-        "/schedules/new": {"scheduleId": "n1", "every": "1h", "content": "date"},
+        "/schedules/new": {"scheduleId": "n1", "repeat": "every", "every": "1h", "content": "date"},
         "/new-job": {"name": "n1", "command": "date"},
         "/calendars": {"name": "n1", "weekend": "FRI"},
     }

@@ -1,8 +1,6 @@
 """What a new job can begin with. Each example runs as it is."""
 
-from collections.abc import Mapping
-
-from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, FIELDS, with_repeat
+from stage5_ops.automation.jobs.console.editing.times import DEFAULTS
 
 _BASH = """\
 #!/usr/bin/env bash
@@ -39,12 +37,8 @@ _FORMS = {
     "python": {"start": "python", "command": _PYTHON},
     "url": {"start": "url", "timeout": "5m"},
 }
-_IN_LINKS = {name: name for name in (*FIELDS, "timeout", "retries", "startWithin")}
-_IN_LINKS |= {"scheduleId": "name", "content": "command", "begin": "from"}
-"""The fields that a link can fill, by their names in its query. There, `from` names the job to copy."""
 
 
-def first_texts(query: Mapping[str, str]) -> dict[str, str]:
-    """Return the texts with which the form for a new job opens."""
-    linked = {field: query[name] for name, field in _IN_LINKS.items() if query.get(name)}
-    return DEFAULTS | _FORMS.get(query.get("start", ""), {}) | with_repeat(linked)
+def first_texts(start: str) -> dict[str, str]:
+    """Return the texts with which the form for a new job opens at this starting point."""
+    return DEFAULTS | _FORMS.get(start, {})

@@ -156,12 +156,6 @@ def _texts_of_cron(cron: str) -> dict[str, str]:
     return {"repeat": "cron", "cron": cron}
 
 
-def with_repeat(texts: Mapping[str, str]) -> dict[str, str]:
-    """Add the field `repeat`, which links and forms from before 0.19.0 lack."""
-    repeat = next((name for name in ("cron", "every") if texts.get(name, "").strip()), "")
-    return {**texts, "repeat": texts.get("repeat") or repeat}
-
-
 def choices_of_times(visit: PageRequest, sent: Mapping[str, str]) -> dict[str, Any]:
     """Return what the template of these fields needs. The chosen calendar is always offered, so saving keeps it."""
     calendars = {sent.get("calendar", "")}

@@ -148,7 +148,7 @@ def test_the_forms_for_schedules_know_the_zone_of_the_browser(
     put(backend, "nightly", {"schedule": {"cron": "0 3 * * *"}, "workflow": {"tasks": {"a": {"content": "true"}}}})
     chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
     try:
-        page.open("/schedules/new")
+        page.open("/new-job")
         assert page.run("return document.querySelector('[name=timezone]').value") == "Asia/Shanghai"
         page.open("/jobs/nightly/edit")
         page.run(

@@ -149,10 +149,16 @@ def test_a_schedule_from_a_file_can_only_be_paused_and_run(browser: Browser, bac
     backend.service.put_schedule("nightly", Schedule.of({"cron": "@daily"} | PLAIN), "tester")
     backend.redis.hset(backend.keys.schedule("nightly"), "source", "ops")
     before = backend.service.schedule("nightly") or {}
-    for path in ("/schedules", "/schedules/nightly"):
+    for path in ("/jobs", "/schedules/nightly"):
         page = browser.get(path).text
         assert ("From a file: ops" in page, "/edit" in page, "/delete" in page) == (True, False, False)
-    form = {"scheduleId": "nightly", "revision": before["revision"], "cron": "@hourly", "content": "mine"}
+    form = {
+        "scheduleId": "nightly",
+        "revision": before["revision"],
+        "repeat": "cron",
+        "cron": "@hourly",
+        "content": "mine",
+    }
     assert browser.get("/schedules/nightly/edit").status == 403
     assert [browser.post(path, **form).status for path in ("/schedules/new", "/schedules/nightly/delete")] == [403] * 2
     assert backend.service.schedule("nightly") == before
@@ -164,7 +170,13 @@ def test_the_form_of_a_schedule_keeps_its_job(browser: Browser, backend: Console
     named = {"job": "report", "params": {"day": "yesterday"}}
     saved = backend.service.put_schedule("nightly", Schedule.of({"cron": "@daily"} | named), "tester")
     assert "This schedule runs a job." in browser.get("/schedules/nightly/edit").text
-    browser.post("/schedules/new", scheduleId="nightly", revision=(saved.document or {})["revision"], cron="@hourly")
+    browser.post(
+        "/schedules/new",
+        scheduleId="nightly",
+        revision=(saved.document or {})["revision"],
+        repeat="cron",
+        cron="@hourly",
+    )
     assert (backend.service.schedule("nightly") or {}).items() >= (named | {"cron": "@hourly"}).items()
 
 

@@ -49,7 +49,7 @@ def test_viewers_see_times_machine_and_command_but_runners_do_not(guarded: Conso
 def test_a_run_by_hand_is_the_last_result_everywhere(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", PLAIN | {"schedule": {"cron": "@daily"}})
     play(backend, "tidy", "+")
-    for path in ("/jobs", "/schedules", "/jobs/tidy", "/schedules/tidy"):
+    for path in ("/jobs", "/jobs/tidy", "/schedules/tidy"):
         assert ">Success<" in browser.followed_to_end(browser.get(path)).text
 
 

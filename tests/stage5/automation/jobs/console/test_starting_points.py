@@ -43,7 +43,7 @@ def test_each_starting_point_is_a_job_without_warnings(browser: Browser, backend
 
 @pytest.mark.parametrize(("line", "error"), [("test -d /nope", "line 6: test -d /nope"), ("cd /nope", "No such file")])
 def test_the_bash_script_names_its_error_or_else_its_line(line: str, error: str) -> None:
-    command = ["bash", "-c", first_texts({"start": "bash"})["command"] + line]
+    command = ["bash", "-c", first_texts("bash")["command"] + line]
     done = subprocess.run(command, env={}, capture_output=True, text=True, check=False)
     assert error in error_line(done.stdout + done.stderr)
 
@@ -125,14 +125,6 @@ def test_the_copy_of_a_schedule_is_a_job(browser: Browser, backend: ConsoleBacke
     assert stored(backend, "plain-copy")["task"] == {"content": "date"}
     assert stored(backend, "named-copy")["workflow"]["tasks"] == {"run": step}
     assert {browser.get(f"/new-job?{query}").status for query in ("from=none", "from=a+b", "schedule=none")} == {404}
-
-
-def test_an_old_link_for_a_new_schedule_fills_the_form(browser: Browser, backend: ConsoleBackend) -> None:
-    link = "/schedules/new?scheduleId=old&content=date&every=5m&from=2150-01-01T00:00:00Z&timeout=60"
-    save(browser, browser.get(link).headers["Location"])
-    job = stored(backend, "old")
-    assert job["schedule"] == {"every": "5m", "from": "2150-01-01T00:00:00.000Z"}
-    assert job["task"] == {"content": "date", "timeout": 60}
 
 
 @pytest.mark.parametrize("title", ["a ` b", "run `make` {0} <b>", "`dts docs jobs`"])

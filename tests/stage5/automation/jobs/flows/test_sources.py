@@ -144,5 +144,7 @@ def test_the_api_and_the_forms_of_the_console_show_warnings(office: Nesting) -> 
     content, browser = 'date > "$TASK_RETURN"', office.browser("ann")
     assert "`returns`" in office.do("ann", "POST", "workflows", tasks={"a": {"content": content}})["warnings"][0]
     task = browser.followed(browser.post("/tasks/new", content=content))
-    schedule = browser.followed(browser.post("/schedules/new", content=content, scheduleId="s", every="1h"))
+    schedule = browser.followed(
+        browser.post("/schedules/new", content=content, scheduleId="s", repeat="every", every="1h")
+    )
     assert ("is set only for" in task.text, "is set only for" in schedule.text) == (True, True)

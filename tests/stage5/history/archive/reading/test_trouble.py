@@ -27,7 +27,7 @@ from tests.stage5.system.runners.world import Visitor
 pytestmark = pytest.mark.long
 
 LIVE_PAGES = ("/", "/tasks", "/tasks?status=RUNNING", "/tasks/running", "/agents/agent-2", "/jobs")
-LIVE_PAGES += ("/jobs/report-nested", "/schedules", "/schedules/nightly", "/workflows/open")  # type: ignore[assignment]
+LIVE_PAGES += ("/jobs/report-nested", "/jobs", "/schedules/nightly", "/workflows/open")  # type: ignore[assignment]
 
 
 def _take_away(archive: Archive, monkeypatch: pytest.MonkeyPatch) -> list[str]:
