@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from common.domain.errors import InvalidJob
 from common.features.admission.work import Way, Work
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -15,7 +16,6 @@ from common.text.phrases import phrase
 from common.text.timestamps import to_seconds_or_zero
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.automation.jobs.documents import AllowedAgent
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.parameters import an_agent, shown
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import Parameters, agent_labels, message_of

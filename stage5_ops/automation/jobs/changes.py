@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 from functools import partial
 
+from common.domain.errors import InvalidJob
 from common.features.admission.admit import admit
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import APPROVAL, JOBS, features_used
 from common.features.workflows.function_names import tasks_by_path
 from common.store.tasks import TaskStore
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job, check_id
 from stage5_ops.automation.jobs.parameter_uses import parameter_as_script
 from stage5_ops.automation.jobs.protection import Protection, current_job

@@ -2,9 +2,7 @@
 
 from collections.abc import Mapping
 
-from common.domain.errors import InvalidJob, NeedsAdmin, Rejected
-
-__all__ = ["InvalidJob", "InvalidParams", "NeedsAdmin"]
+from common.domain.errors import Rejected
 
 
 class InvalidParams(Rejected):

@@ -10,6 +10,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 from pydantic import BaseModel, Field, StringConstraints, field_validator, model_validator
 from pydantic_core import to_json
 
+from common.domain.errors import InvalidJob
 from common.domain.parsing.coercion import coerce_parameter
 from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader, checking
 from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
@@ -25,7 +26,6 @@ from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey, without_keys
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.approval import Approval, ApprovalField
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameter_uses import Content, Env, Labels, check_uses
 from stage5_ops.automation.jobs.parameters import Parameter

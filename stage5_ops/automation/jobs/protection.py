@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cache
 
+from common.domain.errors import InvalidJob
 from common.features.notifications.receivers import NotifyValue, secrets_of_receivers
 from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.names import Names
@@ -12,7 +13,6 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, needs_admin_text

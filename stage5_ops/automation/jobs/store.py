@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
+from common.domain.errors import InvalidJob, NeedsAdmin
 from common.domain.status import Answer
 from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
@@ -20,7 +21,6 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.approval import strictest
 from stage5_ops.automation.jobs.documents import RevisionDocument, Timetable
-from stage5_ops.automation.jobs.errors import InvalidJob, NeedsAdmin
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, timetable, why_id_is_taken
 from stage5_ops.automation.jobs.runs import Revision

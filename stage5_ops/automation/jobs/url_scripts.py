@@ -9,9 +9,9 @@ from contextlib import suppress
 from copy import deepcopy
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 
 _LITERAL = r"""('(?:[^'\\\n]|\\.)*+'|"(?:[^"\\\n]|\\.)*+")"""

@@ -8,6 +8,7 @@ from heapq import merge
 from itertools import groupby, islice, takewhile
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.domain.task import TaskSpec
 from common.features.schedules.runs import PendingRun
@@ -19,7 +20,6 @@ from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.phrases import id_of
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.late_runs.model import Cause, Check, LateRun, stamp
 from stage5_ops.automation.late_runs.store import Checked, LateStore, MissingRuns, Progress, WatchedSchedule

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.features.notifications.receivers import Notify, NotifyValue, check_notify, list_receivers
 from common.features.schedules.runs import TAG
 from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
 from common.store.tasks import TaskStore
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.runs import RunRef
 

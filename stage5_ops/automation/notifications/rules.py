@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from common.domain.errors import CorruptTask, InvalidSchedule
+from common.domain.errors import CorruptTask, InvalidJob, InvalidSchedule
 from common.domain.ids import name_of
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify, NotifyValue, secret_of
@@ -40,7 +40,6 @@ from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_client.run_names import RunName
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import find_subject, parse_receivers
 from stage5_ops.automation.notifications.defaults import DefaultReceivers

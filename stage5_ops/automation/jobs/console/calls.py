@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.features.stage5.http_call import call_line
 from common.text.yaml_files import yaml_text
 from stage5_ops.automation.jobs.console.editing.machines import known_machines, old_agents_warning
 from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.url_scripts import call_of_script, url_scripts, with_http
 from stage5_ops.console.page_request import PageRequest

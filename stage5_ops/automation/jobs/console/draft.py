@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.features.admission.http_numbers import changed_numbers
 from common.features.stage5.jobs.parameter_values import with_stored_days
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
 from common.text.yaml_files import parse_typed_documents
 from stage5_ops.automation.jobs.assumptions import BROWSER, empty_timeouts, job_assumptions
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, as_text
 from common.text.durations import duration_text
@@ -12,7 +13,6 @@ from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, texts_of_
 from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call
 from stage5_ops.automation.jobs.console.new_job import TICKED, TYPES, JobForm
 from stage5_ops.automation.jobs.documents import JobDocument
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue
 

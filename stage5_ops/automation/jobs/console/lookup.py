@@ -5,13 +5,12 @@ from contextlib import suppress
 
 from flask import Response, g
 
-from common.domain.errors import DtsError
+from common.domain.errors import DtsError, InvalidJob
 from common.features.schedules.schedule import ID
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.documents import JobDocument
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.references.runs import CHILD_STEP

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, get_args
 
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidJob, InvalidSchedule
 from common.features.notifications.receivers import Event
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.http_call import Method
@@ -17,7 +17,6 @@ from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding
 from stage5_ops.automation.jobs.console.editing.machines import known_machines
 from stage5_ops.automation.jobs.console.editing.times import RULES, TimesForm, choices_of_times
 from stage5_ops.automation.jobs.console.editing.url_call import call_of_texts
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.values import variable_of
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, partial
 
-from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
+from common.domain.errors import InvalidJob, InvalidSchedule, InvalidWorkflow, Rejected
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
@@ -17,7 +17,6 @@ from common.features.workflows.value_types import check_use, returned_type
 from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.graph import circle_text, paths_from
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.model import Job

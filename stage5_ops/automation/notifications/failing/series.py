@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidJob, InvalidSchedule
 from common.features.notifications.receivers import Notify
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.stored_run import StoredRun
@@ -13,7 +13,6 @@ from common.features.workflows.store import StoredWorkflow
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.audience import parse_receivers
 from stage5_ops.automation.notifications.failing.branches import is_schedule

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import InvalidJob
 from dts_client.errors import InvalidTask
 from dts_client.options import Options, check_options
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.automation.jobs.conftest import put

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from jsonschema_rs import Draft202012Validator
 
+from common.domain.errors import InvalidJob
 from common.domain.task import Submission
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.webhooks.delivery import Delivery

@@ -7,11 +7,11 @@ from typing import Any
 import jsonschema_rs
 import pytest
 
-from common.domain.errors import InvalidTask
+from common.domain.errors import InvalidJob, InvalidTask
 from common.domain.task import Submission
 from common.features.workflows.workflow import Workflow
 from common.text.syntax.yaml_reader import parse_yaml
-from stage5_ops.automation.jobs.errors import InvalidJob, InvalidParams
+from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.patterns import MAX_STEPS, size_of

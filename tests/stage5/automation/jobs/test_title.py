@@ -2,8 +2,8 @@
 
 import pytest
 
+from common.domain.errors import InvalidJob
 from stage5_ops.automation.jobs.cli.views import job_details, job_row
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.automation.jobs.conftest import REPORT, put

@@ -4,11 +4,11 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from common.domain.errors import InvalidJob
 from common.features.stage5.jobs.parameter_values import typed_value
 from common.text.decoding import trimmed, with_unix_lines
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.console.catalogue import Catalogue
 
 _LONGEST_LINE = 60

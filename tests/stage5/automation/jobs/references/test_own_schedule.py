@@ -2,11 +2,10 @@
 
 import pytest
 
-from common.domain.errors import InvalidSchedule
+from common.domain.errors import InvalidJob, InvalidSchedule
 from common.domain.status import Answer
 from common.features.schedules.files import schedule_from_document
 from common.features.schedules.schedule import Schedule
-from stage5_ops.automation.jobs.errors import InvalidJob
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.checks import problems_after
 from stage5_ops.automation.jobs.store import JobStore, Writer

@@ -6,14 +6,14 @@ from typing import Any
 import pytest
 from jsonschema_rs import Draft7Validator
 
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidJob, InvalidWorkflow
 from common.domain.task import Submission
 from common.features.stage5.flows.references import BadValue, Condition, Reference
 from common.features.upgrades.versions import FEATURES
 from common.features.workflows.files import parse_workflow
 from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.apply.schema import file_schema
-from stage5_ops.automation.jobs.errors import InvalidJob, InvalidParams
+from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run

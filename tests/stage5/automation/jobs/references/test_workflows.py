@@ -4,11 +4,10 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import InvalidWorkflow
+from common.domain.errors import InvalidJob, InvalidWorkflow
 from common.domain.status import Answer
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.workflow import Workflow
-from stage5_ops.automation.jobs.errors import InvalidJob
 from tests.stage5.automation.jobs.conftest import DAY, RELEASE, REPORT
 from tests.stage5.automation.jobs.references.conftest import YESTERDAY, System
 
