@@ -13,7 +13,6 @@
     │   ├── UnsafeServer       a server's configuration could lose data
     │   ├── DuplicateAgent    another live process uses this agent id
     │   ├── Outdated          this process lacks a feature that the system uses
-    │   ├── UnknownMethod     the called process lacks an operation, because it has another version
     │   ├── NotAllowed        the caller is unknown or lacks the permission
     │   │   └── NeedsAdmin    only an admin may change this object
     │   ├── NeedsProject      the request names no project, or an unknown one
@@ -24,12 +23,16 @@
     ├── CorruptTask           the stored data of a task is invalid; another program changed it
     └── Unavailable           a server can't be reached; the request had no effect
         ├── Unready           the server was reached but can't serve requests now; the request had no effect
+        │   └── UnknownMethod it lacks an operation or an argument, because it has another release or other plug-ins
         └── Unanswered        the request was sent but not answered; it may have had an effect
 
 A failed task is not an error but a result, and a refused change of a task is an `Answer`.
 """
 
+from typing import Self
+
 from common.text.errors import BadText
+from common.text.phrases import phrase
 from dts_client.errors import (
     BadSetting,
     CorruptTask,
@@ -123,8 +126,21 @@ class Outdated(Rejected):
     """A process lacks a feature that the system uses."""
 
 
-class UnknownMethod(Rejected):
-    """The process that was called by RPC lacks the operation, because it has another version."""
+class UnknownMethod(Unready):
+    """The process that was called by RPC lacks the operation, or a part of it. Nothing was done.
+
+    It is not a Rejected, because the same request succeeds once the upgrade is finished. So the API and the console
+    answer 503, and no handler can mistake it for a refusal of the request.
+    """
+
+    @classmethod
+    def lacking(cls, what: str) -> Self:
+        """Return the error for a missing thing, like "pauseJobs" or "pauseJobs(reason)"."""
+        english = (
+            "a task-manager does not support {}. Finish the upgrade, so that all servers run the same release of dts "
+            "with the same plug-ins"
+        )
+        return cls(phrase("unknown-method", english, what))
 
 
 class DuplicateAgent(Rejected):

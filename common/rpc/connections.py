@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from common.clock import Clock
-from common.domain.errors import STORE_ERROR, Rejected, Unanswered, Unavailable
+from common.domain.errors import STORE_ERROR, Rejected, Unanswered, Unavailable, UnknownMethod
 from common.domain.tracing import caller
 from common.rpc.privacy import EXPOSED_ARGUMENT, SECRET_ARGUMENT, is_on_this_machine, is_private
 from common.rpc.protocol import ProviderStopping, decode_response, dial, encode_request
@@ -112,7 +112,7 @@ class _Provider:
 
 
 class TryAnotherProvider(Exception):
-    """A provider is unreachable, is stopping, has not answered, or can't use its store."""
+    """A provider is unreachable, is stopping, has not answered, lacks the method, or can't use its store."""
 
     def __init__(self, error: Unavailable, *, affects_all: bool = False) -> None:
         self.error = error
@@ -216,6 +216,10 @@ class ConnectionPool:
             self._clear_store_errors(address, method)
             return value
         except ProviderStopping as error:
+            raise TryAnotherProvider(error) from error
+        except UnknownMethod as error:
+            # During an upgrade, another provider may have the method already. This one still serves all others.
+            dispose = self._release_connection
             raise TryAnotherProvider(error) from error
         except Unanswered as error:
             # The provider or its store did not answer, so another provider may know more.

@@ -42,6 +42,7 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
     errors.BadMessage,
     errors.UnsafeServer,
     errors.CorruptTask,
+    errors.UnknownMethod,
     errors.Unready,
     errors.Unanswered,
     errors.Unavailable,
@@ -49,8 +50,6 @@ REMOTE_ERRORS: tuple[type[DtsError], ...] = (
 )
 """Errors that can be sent; the first matching class is used. Others become Unanswered: the call may have run."""
 _ERRORS_BY_NAME = {kind.__name__: kind for kind in REMOTE_ERRORS}
-UNKNOWN_METHOD = "unknown method"
-"""How the text of an UnknownMethod begins. It is sent as Rejected, because released versions know no other name."""
 
 REQUEST_ID_ARGUMENT = "request"
 """The id of the HTTP request that caused the call. The following arguments describe that request, too."""
@@ -268,7 +267,5 @@ def _decode_error(response: dict[str, Any], address: str) -> DtsError:
     text = str(response.get("text", ""))
     if response["error"] == ProviderStopping.__name__:
         return ProviderStopping(f"{address} is stopping")
-    if text.startswith(UNKNOWN_METHOD):
-        return errors.UnknownMethod(text)
     error_class = _ERRORS_BY_NAME.get(response["error"], Unanswered)
     return error_class(text)

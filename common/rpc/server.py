@@ -26,7 +26,6 @@ from common.rpc.protocol import (
     SCOPE_ARGUMENT,
     TRACEPARENT_ARGUMENT,
     TRACESTATE_ARGUMENT,
-    UNKNOWN_METHOD,
     HandshakeFailed,
     decode_request,
     encode_error,
@@ -157,7 +156,7 @@ class RpcServer(Service):
         """
         handler = self._methods.get(method)
         if handler is None:
-            raise UnknownMethod(f"{UNKNOWN_METHOD} {method!r}; the caller has another version of dts")
+            raise UnknownMethod.lacking(method)
         arguments = decode_request(body)
         caller = _pop_caller(arguments, connection_exposed=exposed)
         request_id = str(arguments.pop(REQUEST_ID_ARGUMENT, ""))

@@ -1,21 +1,21 @@
 """How arguments and results of operations are sent as JSON.
 
-Task-managers and their callers may have neighbouring versions, so these forms can be extended but not changed.
+Releases with the same store format call each other during an upgrade. Between them, a form may only get new fields.
 """
 
 from base64 import b64decode, b64encode
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, fields
 from typing import Any
 
 from pydantic.alias_generators import to_camel
 
 from common.domain.attempt import Attempt
-from common.domain.errors import Rejected, Unready
+from common.domain.errors import Rejected, UnknownMethod
 from common.domain.query import Query
 from common.domain.responses import ChangeResult, LogPage, Page
 from common.domain.status import Answer, Status
-from common.domain.task import Submission, Task
+from common.domain.task import Submission
 from common.features.audit.entry import AuditEntry, AuditQuery
 from common.features.queries.documents import task_document, task_from_document
 from common.features.queries.reader import Progress
@@ -46,22 +46,18 @@ def _read_submission(payload: object) -> Submission:
     return Submission.of(**payload)
 
 
-def _query_codec(kind: type[Query | AuditQuery], always_sent: Collection[str]) -> Codec:
-    """Return the codec for a query, derived from the fields of its class.
-
-    Released task-managers require the fields `always_sent`. Other fields are sent only if they are set, so that an
-    older task-manager can still answer the queries that don't use them.
-    """
+def _query_codec(kind: type[Query | AuditQuery]) -> Codec:
+    """Return the codec for a query, derived from the fields of its class. Only the filters that are set are sent."""
     names = {to_camel(field.name): field.name for field in fields(kind)}
 
     def write(query: Query | AuditQuery) -> dict[str, Any]:
-        sent = {*always_sent, *given_fields(query)}
+        sent = given_fields(query)
         return {alias: _write_filter(getattr(query, name)) for alias, name in names.items() if name in sent}
 
     def read(payload: dict[str, Any]) -> Query | AuditQuery:
         if unknown := payload.keys() - names.keys():
             # Ignoring a filter would select too many tasks, and the caller may cancel them all.
-            raise Unready(f"an older task-manager can't filter by {min(unknown)}; try again, or upgrade it")
+            raise UnknownMethod.lacking(f"{kind.__name__}.{min(unknown)}")
         return kind(**{names[alias]: _read_filter(alias, value) for alias, value in payload.items()})
 
     return Codec(write, read)
@@ -77,39 +73,45 @@ def _read_filter(name: str, value: Any) -> Any:
     return tuple(value) if isinstance(value, list) else value
 
 
-def _write_log_page(page: LogPage) -> list[Any]:
-    raw = None
-    if page.raw is not None:
-        raw = b64encode(page.raw).decode()
-    payload = [page.text, page.offset, page.next_offset, raw, page.complete, page.lost, page.encoding]
-    if page.tail is not None:
-        payload.append(page.tail)
-    return payload
+def _write_log_page(page: LogPage) -> dict[str, Any]:
+    return {
+        "text": page.text,
+        "offset": page.offset,
+        "nextOffset": page.next_offset,
+        "raw": None if page.raw is None else b64encode(page.raw).decode(),
+        "complete": page.complete,
+        "lost": page.lost,
+        "encoding": page.encoding,
+        "tail": page.tail,
+    }
 
 
-def _read_log_page(payload: list[Any]) -> LogPage:
-    """Read the list of `_write_log_page`. Earlier versions send fewer fields, but at least the first three."""
-    if len(payload) == 3:
-        return LogPage(*payload)
-    text, offset, next_offset, raw, *later_fields = payload
-    if raw is not None:
-        raw = b64decode(raw)
-    tail = None
-    if len(payload) == 8:
-        tail = later_fields.pop()
-    return LogPage(text, offset, next_offset, raw, *later_fields, tail=tail)
+def _read_log_page(payload: dict[str, Any]) -> LogPage:
+    return LogPage(
+        text=payload["text"],
+        offset=payload["offset"],
+        next_offset=payload["nextOffset"],
+        raw=None if payload["raw"] is None else b64decode(payload["raw"]),
+        complete=payload["complete"],
+        lost=payload["lost"],
+        encoding=payload["encoding"],
+        tail=payload["tail"],
+    )
 
 
-def _write_task(task: Task | None) -> list[Any]:
-    if not task:
-        return [None]
-    return [task_document(task)]
+def _write_change(change: ChangeResult) -> dict[str, Any]:
+    return {
+        "answer": change.answer,
+        "document": change.document,
+        "created": change.created,
+        "effective": change.effective,
+    }
 
 
-def _read_task(payload: list[Any]) -> Task | None:
-    if not payload[0]:
-        return None
-    return task_from_document(payload[0])
+def _read_change(payload: dict[str, Any]) -> ChangeResult:
+    return ChangeResult(
+        Answer(payload["answer"]), payload["document"], payload["created"], effective=payload["effective"]
+    )
 
 
 def _read_progress(payload: list[Any] | None) -> Progress | None:
@@ -119,16 +121,12 @@ def _read_progress(payload: list[Any] | None) -> Progress | None:
     return Progress(Status(status), *other_fields)
 
 
-def _write_submitted(submitted: Submitted) -> list[Any]:
-    if submitted.reason:
-        return [submitted.task_id, submitted.answer, submitted.reason]
-    return [submitted.task_id, submitted.answer]
-
-
 VALUE = Codec()
-ONE = Codec(write=lambda value: [value], read=lambda payload: payload[0])
 ANSWER = Codec(read=Answer)
-TASK = Codec(write=_write_task, read=_read_task)
+TASK = Codec(
+    write=lambda task: task_document(task) if task else None,
+    read=lambda payload: task_from_document(payload) if payload else None,
+)
 PAGE = Codec(
     write=lambda page: {"tasks": [task_document(task) for task in page.tasks], "next": page.next_cursor},
     read=lambda payload: Page([task_from_document(task) for task in payload["tasks"]], payload["next"]),
@@ -138,21 +136,14 @@ PROGRESS = Codec(read=_read_progress)
 COUNTS = Codec(write=dict, read=lambda payload: {Status(status): count for status, count in payload.items()})
 SUBMISSION = Codec(write=Submission.as_request, read=_read_submission)
 SUBMITTED = Codec(
-    write=_write_submitted,
-    read=lambda payload: Submitted(payload[0], Answer(payload[1]), *payload[2:3]),
+    write=lambda submitted: [submitted.task_id, submitted.answer, submitted.reason],
+    read=lambda payload: Submitted(payload[0], Answer(payload[1]), payload[2]),
 )
 ATTEMPT = Codec(write=lambda attempt: [attempt.task_id, attempt.attempt], read=lambda payload: Attempt(*payload))
 GRANT = Codec(read=lambda payload: (Answer(payload[0]), payload[1]))
-CHANGED = Codec(
-    write=lambda changed: [changed.answer, changed.sent_document(), changed.created],
-    read=lambda payload: ChangeResult.received(Answer(payload[0]), *payload[1:]),
-)
+CHANGED = Codec(write=_write_change, read=_read_change)
 BYTES = Codec(write=lambda data: b64encode(data).decode(), read=b64decode)
 TUPLE = Codec(read=tuple)
-QUERY = _query_codec(Query, always_sent=("statuses", "types", "name", "agents", "tags", "oldest_first"))
-AUDIT_QUERY = _query_codec(AuditQuery, always_sent=("since", "until", "user", "verb", "about"))
-# Older task-managers would refuse `projects`, and newer ones look them up. Only operations record a `reason`.
-AUDIT_ENTRY = Codec(
-    write=lambda entry: {name: value for name, value in asdict(entry).items() if name not in ("projects", "reason")},
-    read=lambda payload: AuditEntry(**payload),
-)
+QUERY = _query_codec(Query)
+AUDIT_QUERY = _query_codec(AuditQuery)
+AUDIT_ENTRY = Codec(write=asdict, read=lambda payload: AuditEntry(**payload))

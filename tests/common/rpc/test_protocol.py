@@ -54,9 +54,17 @@ def test_errors_of_dts_keep_their_type_and_message(serve: Serve) -> None:
 
 
 def test_a_method_of_another_version_is_reported_as_such(conn: RpcConnection) -> None:
-    with pytest.raises(UnknownMethod, match="unknown method 'invented_later'; the caller has another version"):
+    with pytest.raises(UnknownMethod, match=r"does not support invented_later\. Finish the upgrade"):
         conn.call("invented_later", {}, 30)
     assert conn.usable
+
+
+def test_the_text_of_an_error_does_not_decide_its_type(serve: Serve) -> None:
+    def refuse(_: Any) -> None:
+        raise InvalidTask("unknown method FETCH")
+
+    with closing(connection_to(serve(refuse=refuse))) as conn, pytest.raises(InvalidTask):
+        conn.call("refuse", {}, 30)
 
 
 def test_an_unexpected_error_is_reported_without_details(serve: Serve, caplog: pytest.LogCaptureFixture) -> None:
@@ -77,7 +85,7 @@ def test_an_answer_that_is_not_json_is_an_error_too(serve: Serve) -> None:
 
 
 def test_an_unknown_method_is_refused(conn: RpcConnection) -> None:
-    with pytest.raises(Exception, match="unknown method 'shutdown'"):
+    with pytest.raises(UnknownMethod, match="shutdown"):
         conn.call("shutdown", {}, 30)
 
 

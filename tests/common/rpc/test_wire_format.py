@@ -1,4 +1,4 @@
-"""RPC between neighbouring versions: these calls and answers are those of version 0.1.0, and must not change."""
+"""The calls and answers of RPC. Releases with the same store format exchange them during an upgrade."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, cast
@@ -7,6 +7,7 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
+from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
 from common.domain.query import Query
 from common.domain.responses import LogPage, Page
@@ -24,18 +25,21 @@ from common.store.tasks import TaskStore
 from dts_client.status import Submitted
 from stage4_api.manager.service import RemoteService, rpc_methods
 
-QUERY = {"statuses": ["FAILED"], "types": [], "name": "n", "agents": [], "tags": {"a": "b"}, "oldestFirst": True}
+QUERY = {"statuses": ["FAILED"], "name": "n", "tags": {"a": "b"}, "oldestFirst": True}
+LOG_PAGE = {
+    "text": "?", "offset": 5, "nextOffset": 6, "raw": "/w==", "complete": False, "lost": 0, "encoding": "gbk", "tail": 9
+}  # fmt: skip
 AT = "2026-01-01T00:00:00.000Z"
 CALLS: list[tuple[Callable[[TaskService], Any], str, dict[str, Any], bool, Any, Any]] = [
     (
         lambda service: service.submit_all([Submission.of(content="true", task_id="t", retries=2)], "me"),
-        *("submit", {"tasks": [{"content": "true", "taskId": "t", "retries": 2}], "by": "me"}, True),
-        *([["t", "OK"]], [Submitted("t", Answer.OK)]),
+        *("submit", {"submissions": [{"content": "true", "taskId": "t", "retries": 2}], "by": "me"}, True),
+        *([["t", "OK", ""]], [Submitted("t", Answer.OK)]),
     ),
     (
         lambda service: service.submit_all([Submission.of(content="true")], "me"),
-        *("submit", {"tasks": [{"content": "true"}], "by": "me"}, False),
-        *([["t", "FULL"]], [Submitted("t", Answer.FULL)]),
+        *("submit", {"submissions": [{"content": "true"}], "by": "me"}, False),
+        *([["t", "FULL", ""]], [Submitted("t", Answer.FULL)]),
     ),
     (
         lambda service: service.find(Query((Status.FAILED,), name="n", tags={"a": "b"}, oldest_first=True), 5, "1:t"),
@@ -44,12 +48,12 @@ CALLS: list[tuple[Callable[[TaskService], Any], str, dict[str, Any], bool, Any, 
     ),
     (
         lambda service: service.read_log("t", 1, 5, 10),
-        *("log", {"task": "t", "attempt": 1, "offset": 5, "limit": 10, "exact": True, "withTail": True}, True),
-        *(["text", 5, 9], LogPage("text", 5, 9)),
+        *("log", {"task_id": "t", "attempt": 1, "offset": 5, "limit": 10}, True),
+        *(LOG_PAGE, LogPage("?", 5, 6, b"\xff", complete=False, encoding="gbk", tail=9)),
     ),
     (
         lambda service: service.progress(["t", "u"]),
-        *("standings", {"tasks": ["t", "u"]}, True),
+        *("standings", {"task_ids": ["t", "u"]}, True),
         *([["RUNNING", AT, 1], None], [Progress(Status.RUNNING, AT, 1), None]),
     ),
     (
@@ -59,13 +63,18 @@ CALLS: list[tuple[Callable[[TaskService], Any], str, dict[str, Any], bool, Any, 
     ),
     (
         lambda service: service.cancel(["t"], "me"),
-        *("cancel", {"tasks": ["t"], "by": "me"}, True),
+        *("cancel", {"task_ids": ["t"], "by": "me"}, True),
         *(["REQUESTED"], [Answer.REQUESTED]),
     ),
-    (lambda service: service.retry(["t"], "me"), "retry", {"tasks": ["t"], "by": "me"}, False, ["OK"], [Answer.OK]),
-    (lambda service: service.get("t"), "tasks", {"tasks": ["t"]}, True, [None], None),
-    (lambda service: service.history("t"), "history", {"task": "t"}, True, [{"verb": "submit"}], [{"verb": "submit"}]),
-    (lambda service: service.explain("t"), "explain", {"task": "t"}, True, {"because": "x"}, {"because": "x"}),
+    (lambda service: service.retry(["t"], "me"), "retry", {"task_ids": ["t"], "by": "me"}, False, ["OK"], [Answer.OK]),
+    (
+        lambda service: service.retry(["t"], "me", followers=False),
+        *("retry", {"task_ids": ["t"], "by": "me", "followers": False}, False),
+        *(["OK"], [Answer.OK]),
+    ),
+    (lambda service: service.get("t"), "tasks", {"task_id": "t"}, True, None, None),
+    (lambda service: service.history("t"), "history", {"task_id": "t"}, True, [{"verb": "start"}], [{"verb": "start"}]),
+    (lambda service: service.explain("t"), "explain", {"task_id": "t"}, True, {"because": "x"}, {"because": "x"}),
     (lambda service: service.counts(), "counts", {}, True, {"PENDING": 3}, {Status.PENDING: 3}),
     (lambda service: service.drain("a", "me"), "drain", {"agent": "a", "by": "me"}, True, "SAME", Answer.SAME),
     (lambda service: service.resume("a", "me"), "resume", {"agent": "a", "by": "me"}, True, "OK", Answer.OK),
@@ -91,7 +100,7 @@ def as_json(value: Any) -> Any:
 
 
 @pytest.mark.parametrize(("call", "method", "arguments", "again", "answer", "result"), CALLS)
-def test_a_manager_of_the_last_version_understands_and_is_understood(
+def test_a_caller_sends_the_call_and_reads_the_answer(
     call: Callable[[TaskService], Any], method: str, arguments: dict[str, Any], again: bool, answer: Any, result: Any
 ) -> None:
     manager = StubManager(answer)
@@ -99,29 +108,34 @@ def test_a_manager_of_the_last_version_understands_and_is_understood(
     assert manager.called == (method, arguments, again)
 
 
-def test_a_caller_of_the_last_version_gets_what_it_can_read(redis: Redis) -> None:
+def test_a_manager_reads_the_call_and_sends_the_answer(redis: Redis) -> None:
     store = TaskStore(redis)
     answers = rpc_methods(StoreService(store, IdGenerator(SystemClock())))
-    assert as_json(answers["submit"]({"tasks": [{"content": "true", "taskId": "t"}], "by": "api"})) == [["t", "OK"]]
-    (task,) = answers["tasks"]({"tasks": ["t"]})
+    assert as_json(answers["submit"]({"submissions": [{"content": "true", "taskId": "t"}], "by": "api"})) == [
+        ["t", "OK", ""]
+    ]
+    task = answers["tasks"]({"task_id": "t"})
     stored = store.get("t")
     assert stored
     assert task == task_document(stored)
-    assert as_json(answers["standings"]({"tasks": ["t", "none"]})) == [["PENDING", task["updatedAt"], 0], None]
+    assert as_json(answers["standings"]({"task_ids": ["t", "none"]})) == [["PENDING", task["updatedAt"], 0], None]
     assert answers["find"]({"query": QUERY, "limit": 5, "cursor": ""}) == {"tasks": [], "next": ""}
-    assert answers["log"]({"task": "t", "attempt": 1, "offset": 0, "limit": 10}) == ["", 0, 0]
-    assert answers["cancel"]({"tasks": ["t"], "by": "api"}) == ["OK"]
+    assert answers["log"]({"task_id": "t", "attempt": 1, "offset": 0, "limit": 10}).keys() == LOG_PAGE.keys()
+    assert answers["cancel"]({"task_ids": ["t"], "by": "api"}) == ["OK"]
 
 
-def test_queries_are_sent_as_released() -> None:
-    """The filters in `later` are those of version 0.21.1."""
-    first: dict[str, Any] = {"statuses": [], "types": [], "name": "", "agents": [], "tags": {}, "oldestFirst": False}
-    later = {"search": "s", "since": 1.0, "until": 2.0, "jobs": ["j"]}
-    audit = {"since": "", "until": "", "user": "ada", "verb": "", "about": ""}
+def test_a_manager_names_the_argument_that_a_call_lacks(redis: Redis) -> None:
+    answers = rpc_methods(StoreService(TaskStore(redis), IdGenerator(SystemClock())))
+    with pytest.raises(BadMessage, match=r"cancel: missing .* 'by'"):
+        answers["cancel"]({"task_ids": ["t"]})
+
+
+def test_a_query_has_only_the_filters_that_are_set() -> None:
+    filters = {"search": "s", "since": 0.0, "until": 2.0, "jobs": ["j"]}
     for codec, query, payload in (
-        (codecs.QUERY, Query(), first),
-        (codecs.QUERY, Query(search="s", since=1, until=2, jobs=("j",)), first | later),
-        (codecs.AUDIT_QUERY, AuditQuery(user="ada"), audit),
+        (codecs.QUERY, Query(), {}),
+        (codecs.QUERY, Query(search="s", since=0, until=2, jobs=("j",)), filters),
+        (codecs.AUDIT_QUERY, AuditQuery(user="ada"), {"user": "ada"}),
     ):
         assert as_json(codec.write(query)) == payload
         assert codec.read(payload) == query
