@@ -23,10 +23,7 @@ def preview(
     check_change(StoredProject(project), settings)
     with only_checking():
         store.require([PROJECTS], InvalidProject)
-    report = Adoption(store, project, agents, borrow).report(settings.max_waiting)
-    if PROJECTS not in store.used_features():
-        report["notes"].append("with its first project, this server can't go back to a version before 0.12.0")
-    return report
+    return Adoption(store, project, agents, borrow).report(settings.max_waiting)
 
 
 def add(

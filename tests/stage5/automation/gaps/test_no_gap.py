@@ -25,7 +25,7 @@ def test_the_night_of_a_paused_region_is_listed_and_runs_only_if_chosen(payouts:
     assert payouts.listed() == ["us 03-01 schedule-paused"]
     assert payouts.open_work(all_reasons=False) == payouts.plan()["runs"] == payouts.plan("missed")["runs"] == []
     stored = [json.loads(text) for name, text in payouts.redis.hgetall("work:pay").items() if "undone:" in str(name)]
-    assert [record["reason"] for record in stored] == ["missed"], "release 0.22.0 knows no other reason"
+    assert [record["reason"] for record in stored] == ["missed"]
 
     payouts.service.resume_schedule("us", ANN)
     payouts.start_repair("schedule-paused")

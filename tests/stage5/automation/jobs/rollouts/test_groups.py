@@ -146,7 +146,7 @@ def test_a_lost_queue_releases_nothing_and_an_end_that_was_missed_is_made_up_for
     rollout.redis.delete(rollout.keys.delayed)
     rollout.store.restore_queue_entries("leader")
     assert rollout.takes() == []
-    rollout.redis.hdel("task:nightly.s.0", "group")  # An older script does not know this field.
+    rollout.redis.hdel("task:nightly.s.0", "group")  # So its end does not release the next task.
     rollout.ends("s.0")
     rollout.redis.zadd(rollout.keys.delayed, {"nightly.s.2": 0})
     rollout.judges()
