@@ -2,6 +2,7 @@
 
 import pytest
 
+from stage5_ops.automation.notifications.keys import NotificationKeys
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 pytestmark = pytest.mark.long
@@ -25,4 +26,6 @@ def test_a_test_can_have_a_header_that_no_page_shows(backend: ConsoleBackend, br
         assert message in response.text
         assert "s3cret" not in response.text
     ((sent,), _) = backend.service.notifications(10)
-    assert "Bearer s3cret" in str(backend.redis.hgetall(backend.keys.notification(sent["notificationId"])))
+    assert "Bearer s3cret" in str(
+        backend.redis.hgetall(NotificationKeys(backend.keys).notification(sent["notificationId"]))
+    )

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from common.store.tasks import TaskStore
 from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.automation.notifications.store import NotificationStore
 from tests.tools.cli.conftest import Dts
 
 pytestmark = pytest.mark.long
 
 
 def test_a_receiver_is_tested(dts: Dts) -> None:
-    store: TaskStore = dts.place.store
+    store = NotificationStore(dts.place.store)
 
     def answers(state: str, why: str = "") -> None:
         (taken,) = store.deliver(1, 60, "manager-1")
@@ -46,10 +46,12 @@ def test_a_task_is_submitted_with_a_receiver(dts: Dts) -> None:
 
 
 def test_a_test_sends_a_header_from_a_file_and_shows_the_answer(dts: Dts, tmp_path: Path) -> None:
+    store = NotificationStore(dts.place.store)
+
     def refuses() -> None:
-        (taken,) = dts.place.store.deliver(1, 60, "manager-1")
+        (taken,) = store.deliver(1, 60, "manager-1")
         assert json.loads(taken["headers"]) == {"Authorization": "Bearer hunter2"}
-        dts.place.store.delivered(taken["id"], "failed", "manager-1", "it answered 401", answer="401 expired")
+        store.delivered(taken["id"], "failed", "manager-1", "it answered 401", answer="401 expired")
 
     (tmp_path / "header").write_bytes(b"\xef\xbb\xbfAuthorization: Bearer hunter2\r\n")
     dts.clock.acts.append(refuses)

@@ -24,5 +24,5 @@ def test_seconds_pass_slower_while_others_run(tmp_path: Path, monkeypatch: pytes
 
 def test_nothing_is_looked_at_again_after_the_last_look() -> None:
     looks: list[int] = []
-    assert fair_clock.patiently(lambda: looks.append(1), within=0) is None
+    assert fair_clock.poll_until(lambda: looks.append(1), within=0) is None
     assert looks == [1]

@@ -168,10 +168,10 @@ def test_a_pipe_gets_whole_lines_without_colours(monkeypatch: pytest.MonkeyPatch
     assert DIVIDER not in printed
 
 
-def test_the_json_has_the_excerpts_beside_its_released_fields() -> None:
+def test_the_json_has_the_excerpts_beside_the_text() -> None:
     document = json.loads(CliRunner().invoke(root, ["read", "2", "--json"]).stdout)
     assert list(document) == ["stage", "files", "readme", "text", "excerpts"]
-    assert list(document["excerpts"][0]) == ["id", "title", "problem", "remedy", "solution", "real", "names", "tiny"]
+    assert list(document["excerpts"][0]) == ["id", "title", "problem", "remedy", "solution", "real", "names"]
     for excerpt in (excerpt for pair in document["excerpts"] for excerpt in pair["real"]):
         lines = (ROOT / excerpt["file"]).read_text().splitlines()[excerpt["first"] - 1 : excerpt["last"]]
         assert excerpt["code"].split() == " ".join(lines).split()

@@ -8,7 +8,6 @@ from click.testing import CliRunner
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from dts_tools.cli.commands import workflow
 from dts_tools.cli.commands.retry import retry as retry_tasks
 from dts_tools.cli.connection import Connection
 from tests.stage5.automation.jobs.flows.stepped import ANN, BOB, Flows
@@ -34,7 +33,7 @@ def warnings(flows: Flows, run: str = "w") -> list[str]:
 
 def retry_command(flows: Flows, run: str, step: str = "") -> str:
     place = Connection(flows.service, SystemClock())
-    return CliRunner().invoke(retry_tasks if step else workflow.retry, [run + step], obj=place).output
+    return CliRunner().invoke(retry_tasks, [run + step], obj=place).output
 
 
 @pytest.mark.parametrize(("each", "again"), [({"onEach": ["web1"]}, "deploy.0/install "), ({"forEach": [1]}, "")])
