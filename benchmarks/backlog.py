@@ -2,7 +2,7 @@
 
 \b
 python -m benchmarks.backlog
-python -m benchmarks.backlog --tasks 10000 --only label --against 6337be6a
+python -m benchmarks.backlog --tasks 10000 --only label --against HEAD
 
 One long task runs all the time. Compare each row with the row `nothing`, which has no waiting tasks.
 """

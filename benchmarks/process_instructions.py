@@ -1,7 +1,7 @@
 """Counts the instructions that each process of a stage needs for an empty task, from a backlog.
 
 \b
-DTS_TUNING=on python -m benchmarks.process_instructions --stage 3 --against 6a3e963b
+DTS_TUNING=on python -m benchmarks.process_instructions --stage 3 --against HEAD
 
 It needs valgrind and redis-server. The counts leave out the kernel. Under valgrind the processes are about thirty times
 slower, so their periodic work counts more, and more still on a busy machine. Compare only runs on a quiet machine.

@@ -42,8 +42,6 @@ from benchmarks.fleet.scenarios import SCENARIOS
 from common.features.workflows.step_spec import MAX_TASKS
 from tests.upgrade.releases import unpack
 
-RELEASED = "6337be6a"
-"""The last commit whose agent ignores `outputEvery`."""
 COMPILED = {"PYTHONDONTWRITEBYTECODE": ""}
 """An installed dts has compiled modules."""
 
@@ -54,7 +52,7 @@ COMPILED = {"PYTHONDONTWRITEBYTECODE": ""}
 @click.option("--direct", is_flag=True, help="Use direct agents on ZooKeeper and Kafka, not `dts server`.")
 @click.option("--servers", type=click.IntRange(1, 5), default=1, help="Spread the agents over a cluster.")
 @click.option("--https", is_flag=True)
-@click.option("--ignore-output-every", "released", is_flag=True, help="Use agents like those of version 0.16.")
+@click.option("--ignore-output-every", "unpaced", is_flag=True, help="Simulated agents send all output at once.")
 @click.option("--seconds", type=click.FloatRange(1), help="The length of each load.  [default: 30; overload: 120]")
 @click.option("--against", metavar="COMMIT", help="Measure this commit or release first. It may break promises.")
 @click.option("--logs", type=click.Path(file_okay=False, path_type=Path), help="Copy the logs to this folder.")
@@ -68,9 +66,9 @@ def main(
     *,
     direct: bool,
     https: bool,
-    released: bool,
+    unpaced: bool,
 ) -> None:
-    needs_server = servers > 1 or https or released or against or {"overload", "restart"} & set(scenarios)
+    needs_server = servers > 1 or https or unpaced or against or {"overload", "restart"} & set(scenarios)
     if direct and (needs_server or agents > MAX_TASKS):
         raise click.UsageError(
             f"--direct takes only idle, rollout, chatty, leader, --seconds, --logs, and --agents up to {MAX_TASKS}."
@@ -78,13 +76,11 @@ def main(
     if "leader" in scenarios and not direct:
         raise click.UsageError("The scenario leader needs --direct.")
     _prepare_process()
-    plan = Plan(agents, direct=direct, servers=servers, https=https, released=released, server_env=COMPILED)
+    plan = Plan(agents, direct=direct, servers=servers, https=https, unpaced=unpaced, server_env=COMPILED)
     with tempfile.TemporaryDirectory() as folder:
         if against:
             env = COMPILED | {"PYTHONPATH": str(unpack(against, Path(folder, "against")))}
             _measure(against, replace(plan, server_env=env, agent_env=env), scenarios, seconds, logs)
-        if released:
-            plan = replace(plan, agent_env={"PYTHONPATH": str(unpack(RELEASED, Path(folder)))})
         if not _measure("today", plan, scenarios, seconds, logs):
             sys.exit(1)
 

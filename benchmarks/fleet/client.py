@@ -34,8 +34,8 @@ class Access:
     ports: deque[int]
     tls: ssl.SSLContext | None
     credential: str
-    released: bool
-    """Whether the agent behaves like that of version 0.16, which ignores `outputEvery` and Retry-After."""
+    unpaced: bool
+    """Whether the agent ignores `outputEvery` and Retry-After, which overloads the server."""
     handshakes: asyncio.Semaphore
     """Shared by all agents. It limits the handshakes that begin in one round of the loop, so that rounds stay short."""
 
@@ -171,10 +171,10 @@ class Client:
             return Refused(json.loads(response.body)["code"], text)
         self._ledger.traffic.refusals[name] += 1
         urgent = name in URGENT
-        overloaded = not self._access.released and OVERLOADED.lower().encode() in response.head
+        overloaded = not self._access.unpaced and OVERLOADED.lower().encode() in response.head
         if response.status not in SERVED and (urgent or not overloaded):
             self._leave_server(port)
-        if self._access.released or (urgent and not overloaded):
+        if self._access.unpaced or (urgent and not overloaded):
             self.backoff.failed()
             return Unavailable(text)
         retry_after = _RETRY_AFTER.search(response.head)

@@ -42,8 +42,8 @@ class Plan:
     direct: bool = False
     servers: int = 1
     https: bool = False
-    released: bool = False
-    """Whether the simulated agents behave like those of version 0.16."""
+    unpaced: bool = False
+    """Whether the simulated agents ignore `outputEvery` and Retry-After."""
     server_env: Mapping[str, str] = field(default_factory=dict)
     agent_env: Mapping[str, str] = field(default_factory=dict)
 

@@ -34,7 +34,7 @@ class JoinedFleet(Fleet):
         self.real = [JoinedAgent(f"real-{number}", home / f"real-{number}", env) for number in range(plan.real)]
         for agent in self.real:
             cleanup.enter_context(agent).join(self._url(0), tokens.pop())
-        self._simulation = Simulation(self._ports, tokens, self.ledger, ca=ca, released=plan.released)
+        self._simulation = Simulation(self._ports, tokens, self.ledger, ca=ca, unpaced=plan.unpaced)
         cleanup.enter_context(closing(self._simulation))
         self.wait(lambda: self._agents() == plan.agents, 120 + plan.agents / 5, "all agents have joined")
 

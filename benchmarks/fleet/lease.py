@@ -18,8 +18,8 @@ from stage5_ops.base.agent_api.errors import Refused
 
 
 class Lease:
-    def __init__(self, client: Client, ledger: Ledger, *, released: bool) -> None:
-        self._released = released
+    def __init__(self, client: Client, ledger: Ledger, *, unpaced: bool) -> None:
+        self._unpaced = unpaced
         self._client = client
         self._ledger = ledger
         self._renewed_at = 0.0
@@ -82,7 +82,7 @@ class Lease:
 
     def _pause(self) -> float:
         longest = NEXT_SERVER_AFTER if self._several_servers() else self.terms["renewEvery"] / 2
-        if not self._released:
+        if not self._unpaced:
             longest = min(longest, max(FIRST_PAUSE, self._left() / 3))
         return min(self._client.backoff.left, longest)
 

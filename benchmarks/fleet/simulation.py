@@ -22,12 +22,12 @@ class Simulation:
     """Starts an agent for each of the join `tokens`. They are spread over the servers at `ports` of 127.0.0.1."""
 
     def __init__(
-        self, ports: Sequence[int], tokens: Sequence[str], ledger: Ledger, *, ca: str = "", released: bool = False
+        self, ports: Sequence[int], tokens: Sequence[str], ledger: Ledger, *, ca: str = "", unpaced: bool = False
     ) -> None:
         self._ports = ports
         self._ledger = ledger
         self._tls = trusting(ca) if ca else None
-        self._released = released
+        self._unpaced = unpaced
         self._handshakes = asyncio.Semaphore(HANDSHAKES_IN_A_ROUND)
         self._closed = False
         self._thread = ThreadPoolExecutor(1)
@@ -57,7 +57,7 @@ class Simulation:
     async def _run(self, number: int, token: str, joining: asyncio.Semaphore) -> None:
         ports = deque(self._ports)
         ports.rotate(number)
-        access = Access(ports, self._tls, secrets.token_hex(32), self._released, self._handshakes)
+        access = Access(ports, self._tls, secrets.token_hex(32), self._unpaced, self._handshakes)
         with closing(SimulatedAgent(f"simulated-{number}", access, self._ledger)) as agent:
             async with joining:
                 await agent.join(token)

@@ -30,7 +30,7 @@ def is_overloaded(fleet: Fleet) -> bool:
 
 
 def test_an_overload_is_reported_loses_nothing_and_ends_by_itself(tmp_path: Path, cleanup: ExitStack) -> None:
-    plan = Plan(agents=20, real=1, released=True, server_env={"DTS_JOINED_LEASE": "45"})
+    plan = Plan(agents=20, real=1, unpaced=True, server_env={"DTS_JOINED_LEASE": "45"})
     fleet = JoinedFleet(plan, tmp_path, cleanup)
     fleet.submit_on_each(Work(ENDLESS, prints=True))
     fleet.wait(lambda: fleet.running() == plan.agents, WITHIN, "each agent runs a task")
@@ -52,7 +52,7 @@ def test_an_overload_is_reported_loses_nothing_and_ends_by_itself(tmp_path: Path
 
 @pytest.mark.timed
 def test_tasks_outlast_a_planned_restart_that_takes_longer_than_a_lease(tmp_path: Path, cleanup: ExitStack) -> None:
-    plan = Plan(agents=5, real=1, released=True, server_env={"DTS_JOINED_LEASE": "12"})
+    plan = Plan(agents=5, real=1, unpaced=True, server_env={"DTS_JOINED_LEASE": "12"})
     fleet = JoinedFleet(plan, tmp_path, cleanup)
     fleet.submit_on_each(Work(ENDLESS, prints=True))
     fleet.wait(lambda: fleet.running() == plan.agents, WITHIN, "each agent runs a task")
