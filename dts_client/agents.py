@@ -47,13 +47,9 @@ class Agents:
     ) -> dict[str, str] | None:
         """Set and remove labels of a joined agent. Returns all its labels, or None if it has not joined."""
         body = {"labels": dict(labels or {}), "remove": [remove] if isinstance(remove, str) else list(remove)}
-        try:
-            return dict(self._http.ask("POST", f"{item_path('/api/v1/agents', agent)}/labels", body)["labels"])
-        except Refused as error:
-            # The 404 may be for the route, because the API is older.
-            if error.status != 404 or agent in {joined["agent"] for joined in self.joined_agents()}:
-                raise
-            return None
+        path = f"{item_path('/api/v1/agents', agent)}/labels"
+        answer = if_found(lambda: self._http.ask("POST", path, body), self.joined_agents)
+        return None if answer is None else dict(answer["labels"])
 
     def revoke_agent(self, agent: str) -> bool:
         """End the access of a joined agent at once. Returns whether an agent has joined with this name."""
@@ -104,7 +100,7 @@ def lost_agent(http: Http, agent: str, *, declare: bool, spare: str = "") -> Doc
     try:
         return http.ask("POST" if declare else "GET", f"{item_path('/api/v1/agents', agent)}/lost", query=query)
     except Refused as error:
-        # The 404 may be for the route, because the API is older.
+        # The 404 may be for the route, which stage 4 lacks.
         if error.status != 404 or agent in {one["agent"] for one in http.ask("GET", "/api/v1/agents")["agents"]}:
             raise
         return None

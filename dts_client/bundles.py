@@ -10,8 +10,8 @@ from urllib.parse import urlencode
 
 from dts_client.bundle_files import Selected
 from dts_client.errors import Unanswered, Unready
-from dts_client.fields import Selection
 from dts_client.http import Document, Http, Refused
+from dts_client.options import Selection
 from dts_client.project_checks import check_project
 from dts_client.resources import item_path, read_item
 from dts_client.running_code import files_to_send
@@ -76,7 +76,7 @@ class Bundles:
         except Refused as refused:
             if refused.status != 404:
                 raise
-            detail = f"`files` needs `dts server` or stage 5, of version 0.6.0 or later ({refused})"
+            detail = f"`files` needs `dts server` or stage 5 ({refused})"
             raise Refused({"detail": detail, "code": refused.code}, 404) from None
 
 

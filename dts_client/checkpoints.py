@@ -2,7 +2,6 @@
 
 import os
 import re
-import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -77,13 +76,13 @@ def progress(value: str | int | None) -> None:
     if value is None:
         return
     line = str(value).rstrip("\r\n")
-    if (path := _file()) and line.strip():
+    if (path := os.environ.get(VARIABLE)) and line.strip():
         _overwrite(path, f"{line}\n".encode(errors="surrogatepass"))
 
 
 def last_progress() -> str | None:
     """Return the last value of this task, which at first is that of an earlier attempt; None if there is none."""
-    if path := _file():
+    if path := os.environ.get(VARIABLE):
         with suppress(FileNotFoundError, BadProgress), _locked(path, os.O_RDONLY) as file:
             return parse_value(os.read(file, READ_BYTES)) or None
     return None
@@ -118,13 +117,6 @@ def _set_lock(file: int, *, locked: bool) -> None:
         import fcntl
 
         fcntl.flock(file, fcntl.LOCK_EX if locked else fcntl.LOCK_UN)
-
-
-def _file() -> str:
-    path = os.environ.get(VARIABLE, "")
-    if not path and "DTS_BOOT" in os.environ:
-        warnings.warn("this agent is too old to keep the progress of tasks; upgrade it", RuntimeWarning, stacklevel=3)
-    return path
 
 
 class BadProgress(ValueError):

@@ -49,7 +49,7 @@ def log_in(
 
 
 def is_offered(http: Http) -> bool:
-    """Return whether the server has a provider. Older servers lack the route. Raises Unavailable."""
+    """Return whether the server has a provider. Stage 4 lacks the route. Raises Unavailable."""
     try:
         return http.ask("GET", PATH).get("offered") is True
     except (Refused, NotAllowed):

@@ -13,9 +13,7 @@ from typing import Any
 from dts_client.errors import InvalidTask
 from dts_client.mistakes import warn
 from dts_client.names import call_of, exception_names, options_of
-from dts_client.options import COUNTERPARTS, json_name, keep_running_code, merged
-from dts_client.options import Composed as Composed  # noqa: PLC0414
-from dts_client.options import Selection as Selection  # noqa: PLC0414
+from dts_client.options import COUNTERPARTS, Composed, json_name, keep_running_code, merged
 from dts_client.times import interval_text, time_text, zone_name
 
 _DURATIONS = frozenset({"timeout", "retryDelay", "maxRetryDelay", "delay", "startWithin", "lateAfter", "jitter"})

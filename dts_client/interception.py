@@ -1,4 +1,4 @@
-"""The hooks by which tests see the requests of all clients in this process, also of older ones."""
+"""The hooks by which tests see the requests of all clients in this process, also of those that already exist."""
 
 from collections.abc import Callable, Mapping
 from typing import Any

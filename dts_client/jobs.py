@@ -14,7 +14,7 @@ from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
 from dts_client.mistakes import warn
 from dts_client.once import start_once
-from dts_client.resources import followers_field, item_path, read_all, read_item, run_id_for
+from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
 from dts_client.times import Duration, seconds
@@ -89,9 +89,12 @@ class Jobs:
         If the job has `once` and this work is done or in progress, it raises Refused with the code ALREADY_DONE.
         An operator can insist with `again=True`, which is recorded in the audit log.
         """
-        body = {"params": params_document(params or {}), "requestId": request_id or uuid.uuid4().hex}
-        choice = followers_field(followers=followers)
-        start = partial(self._http.ask, "POST", f"{item_path(PATH, job_id)}/runs", body | choice)
+        body = {
+            "params": params_document(params or {}),
+            "requestId": request_id or uuid.uuid4().hex,
+            "followers": followers,
+        }
+        start = partial(self._http.ask, "POST", f"{item_path(PATH, job_id)}/runs", body)
         try:
             started = start_once(self._http, start, again=again)
         except Unanswered as lost:

@@ -1,6 +1,6 @@
 """Parameters like `sizes.0` and `sizes.1`, which a function gets as one list `sizes`.
 
-Each element is an ordinary entry of `params`, so all rules for references apply to it. Older servers refuse such names.
+Each element is an ordinary entry of `params`, so all rules for references apply to it.
 """
 
 from collections.abc import Mapping

@@ -199,7 +199,7 @@ def raised(name: str, error: BaseException, retry_on: Sequence[str]) -> dict[str
         text += f". To retry this error too, add {class_name(type(unlisted))}"
         outcome.update(error=text, final=True)
     elif requests := [found for found in errors if _is_instance(found, _RETRY_AFTER)]:
-        # The text of a group or a wrapper lacks the warning. An older dts_client has no such attribute.
+        # The text of a group or a wrapper lacks the warning. A job's lock file may pin a dts-client without it.
         invalid = [found for found in requests if getattr(found, "_warning", "")]
         if invalid and invalid[0] is not error:
             outcome["error"] = f"{text}. Its cause: {brief(invalid[0])}"

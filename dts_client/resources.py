@@ -46,7 +46,7 @@ def run_id_for(http: Http, text: str) -> str:
 
 
 def if_found(ask: Callable[[], Document], check_route: Callable[[], object]) -> Document | None:
-    """Return the answer of `ask`, or None if that is 404. `check_route` raises if an older API lacks the route."""
+    """Return the answer of `ask`, or None if that is 404. `check_route` raises if the route is missing (stage 4)."""
     try:
         return ask()
     except Refused as error:
@@ -73,8 +73,3 @@ def read_all(http: Http, collection: str, page_size: int, query: QueryString = (
         yield from items
         if not cursor:
             return
-
-
-def followers_field(*, followers: bool) -> dict[str, bool]:
-    """Return the field of a start without followers. Older servers refuse it, so it is left out by default."""
-    return {} if followers else {"followers": False}

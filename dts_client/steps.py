@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
 from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments, warn_of_dict
 from dts_client.errors import InvalidTask
-from dts_client.fields import Composed, task_document
+from dts_client.fields import task_document
 from dts_client.hints import Hint
 from dts_client.list_params import MAX_PARAMS, argument_of
 from dts_client.marks import has_marks
 from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
-from dts_client.options import StepOptions, check_options, merged
+from dts_client.options import Composed, StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
 from dts_client.step_copies import Lineage, check_task, check_workflow
 from dts_client.step_marks import item_names

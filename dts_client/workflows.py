@@ -7,11 +7,11 @@ from typing import Any
 
 from dts_client.clock import Clock
 from dts_client.errors import Unanswered
-from dts_client.fields import Composed, Selection, TaskLike, workflow_document
+from dts_client.fields import TaskLike, workflow_document
 from dts_client.http import Document, Http, Refused, repeat_with
 from dts_client.mistakes import warn_of_mistakes
-from dts_client.options import Receivers as Receivers  # noqa: PLC0414
-from dts_client.resources import followers_field, item_path, read_all, read_item
+from dts_client.options import Composed, Receivers, Selection
+from dts_client.resources import item_path, read_all, read_item
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import Status
 from dts_client.times import Duration, seconds
@@ -21,7 +21,7 @@ PAGE = 100
 LARGE = 1000
 """A workflow with more tasks takes seconds to read completely."""
 LOOK_EVERY = 0.5
-"""The fewest seconds between two requests that wait. An API that is old or busy answers them at once."""
+"""The fewest seconds between two requests that wait. A busy API answers them at once."""
 LONGEST_WAIT = 30
 """How long one request waits for an end, in seconds."""
 _ID_TAKEN_ADVICE = (
@@ -100,7 +100,7 @@ class Workflows:
 
         With `followers=False`, the run of a job starts no jobs that follow it.
         """
-        body = followers_field(followers=followers) or None
+        body = {"followers": followers}
         warn_of_mistakes(self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", body, again=False))
 
     def retry_on_machine(self, workflow_id: str, machine: str) -> Document:
@@ -112,7 +112,7 @@ class Workflows:
 
     def repeat_workflow(self, workflow_id: str, *, followers: bool = True) -> str:
         """Submit the same workflow again, and return its new id. Never sent twice."""
-        body = {"all": True} | followers_field(followers=followers)
+        body = {"all": True, "followers": followers}
         repeated = warn_of_mistakes(self._http.ask("POST", f"{item_path(PATH, workflow_id)}/retry", body, again=False))
         return str(repeated["workflowId"])
 

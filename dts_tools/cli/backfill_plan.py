@@ -20,7 +20,7 @@ def read_plan(connection: TaskConnection, schedule_id: str, first: str, last: st
     try:
         return TaskClient(connection.http).plan_backfill(schedule_id, first, last)
     except Refused as refused:
-        # Earlier stages and versions lack the route.
+        # Stages 1 to 4 lack the route.
         if refused.status not in (404, 405):
             raise
         return None

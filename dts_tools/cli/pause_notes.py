@@ -53,6 +53,6 @@ def _read(connection: TaskConnection) -> list[Any]:
     except Unavailable as error:
         print_note(f"warning: the pauses can't be listed: {error}")
     except DtsError:
-        # Earlier stages and versions have no pauses.
+        # Stages 1 to 4 have no pauses.
         pass
     return []

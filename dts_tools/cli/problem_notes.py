@@ -60,6 +60,6 @@ def _read(connection: TaskConnection) -> Mapping[str, Any]:
     except Unavailable as error:
         print_note(f"warning: the problems can't be read, so stuck runs are not shown: {error}")
     except DtsError:
-        # Earlier stages and versions have no problems.
+        # Stages 1 to 4 have no problems.
         pass
     return {}

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from common.domain.batches import batches
 from common.domain.errors import DtsError
 from common.domain.status import Answer
-from dts_client.resources import followers_field
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.task_actions import Outcome, first_names
 from dts_tools.output.console import print_note
@@ -94,9 +93,9 @@ def _checks(
     connection: TaskConnection, field: str, ids: Sequence[str], *, followers: bool = True
 ) -> dict[str, "RetryCheck"]:
     checks = []
-    # Earlier stages and versions lack the route.
+    # Stages 1 to 4 lack the route.
     with suppress(DtsError):
         for batch in batches(ids, BATCH):
-            body = {field: list(batch), **followers_field(followers=followers)}
+            body = {field: list(batch), "followers": followers}
             checks += connection.http.ask("POST", "/api/v1/runs:check", body)["checks"]
     return {check["id"]: check for check in checks}

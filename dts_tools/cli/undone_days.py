@@ -22,7 +22,7 @@ def report_undone_days(http: "Http", run_ids: Sequence[str], note: str | None) -
         try:
             undone = http.ask("GET", f"{PATH}/if-cancelled", query=[("run", run_id) for run_id in batch])["work"]
         except DtsError:
-            # The server may be older, or have no jobs.
+            # Stages 1 to 4 have no jobs.
             if note:
                 raise
             return

@@ -69,12 +69,12 @@ class _ApiWakeups:
             if is_news(found) and path != self._last_path:
                 self._last_path = path
                 return
-        # An API that is old, or has too many waiting requests, answers at once.
+        # An API that has too many waiting requests answers at once.
         self._clock.wait(threading.Event(), max(0.0, until - self._clock.monotonic()))
 
 
 class _StoreWakeups:
-    """Asks the store for a hint. It waits only for `rest`, because agents of 0.4.0 send none."""
+    """Asks the store for a hint. It waits only for `rest`, because learners' agents send none."""
 
     def __init__(self, service: "StoreService", clock: Clock) -> None:
         from common.features.queries.hints import HintListener

@@ -1,6 +1,5 @@
 """Watches a task until it ends. Its news end each wait; without them, it is read up to four times a second."""
 
-import math
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -40,7 +39,6 @@ class TaskWatcher:
     def __init__(self, tasks: "Tasks | TaskClient", clock: Clock, task_id: str, *, follows: bool = False) -> None:
         self._tasks, self._clock, self._task_id = tasks, clock, task_id
         self._follows = follows
-        self._note_at: float | None = None
         self._rest = FIRST_REST
         self._wakeups = wakeups_of(tasks, clock)
 
@@ -81,7 +79,6 @@ class TaskWatcher:
                 patience = self._clock.monotonic() + LATE
             before = at
             at = at.after(page)
-            self._note_full_head(page, at)
             newest = newest or page.tail
             # A slow reader would never catch up with a running task.
             if page.complete or (newest and at.offset >= newest and not over):
@@ -103,21 +100,6 @@ class TaskWatcher:
     def _encoding(self) -> str:
         return self.task().spec.output_encoding
 
-    def _note_full_head(self, page: LogPage, at: "LogPosition") -> None:
-        """Explain once why nothing follows a full head. A follower first gives the live tail time to arrive."""
-        if page.tail != at.head:
-            self._note_at = None
-            return
-        now = self._clock.monotonic()
-        if self._note_at is None:
-            self._note_at = now + LATE if self._follows else now
-        if now >= self._note_at:
-            self._note_at = math.inf
-            print_note(
-                f"{self._task_id} has filled the first half of its output limit, and its agent has sent nothing newer. "
-                "An agent of an older release sends the rest only when the attempt ends."
-            )
-
     def rest(self, *, news: bool) -> None:
         """Wait before the next poll. The wait is longer if nothing changes."""
         self._clock.wait(threading.Event(), self._next_rest(news=news))
@@ -128,9 +110,8 @@ class TaskWatcher:
 
     def await_output(self, attempt: int, at: "LogPosition", *, news: bool, brief: bool = False) -> None:
         """Like `rest`, but output at this position ends the wait, and so does the task's end; see Wakeups."""
-        note_is_due = self._note_at not in (None, math.inf)
         wanted = WantedOutput(self._task_id, attempt, at.offset, in_tail=at.head > 0)
-        self._wakeups.wait_for_output(wanted, self._next_rest(news=news), brief=brief or note_is_due)
+        self._wakeups.wait_for_output(wanted, self._next_rest(news=news), brief=brief)
 
     def _next_rest(self, *, news: bool) -> float:
         self._rest = FIRST_REST if news else min(self._rest * 1.5, LONGEST_REST)

@@ -15,8 +15,6 @@ class StudentResult:
     """The first mistake, or '' if there is none."""
     at_end: bool = False
     """Whether a step that is not solved was found."""
-    recorded: list[str] = field(default_factory=list)
-    """Always empty, because no step counts without a check. It is kept for programs that read it."""
     error: str = ""
     """Why the check broke off. Then the student has no points, not 0."""
     not_checked: list[str] = field(default_factory=list)

@@ -13,6 +13,5 @@ def for_agents(options: ImportOptions, agents: Sequence[Mapping[str, Any]], *, s
     """Return the options with the defaults that suit these agents. With `storing`, no agent means stage 5."""
     options = replace(options, slots=fewest_slots(agents, options.labels or {}))
     live = [agent for agent in agents if agent["state"] != "gone"]
-    # The API of an earlier release lists no `users`, and does not know that its agents lack `wait`.
-    wait = bool(live or storing) and all("users" in agent and WAIT not in agent["lacks"] for agent in live)
+    wait = bool(live or storing) and all(WAIT not in agent["lacks"] for agent in live)
     return replace(options, new_users=any(agent.get("joined") or agent.get("users") for agent in agents), new_wait=wait)

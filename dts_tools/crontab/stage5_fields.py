@@ -6,8 +6,6 @@ from typing import Any
 from common.features.schedules.schedule import Schedule
 
 AS_IN_CRON: Mapping[str, Any] = {"startByNext": True, "task": {"onAgentLost": "wait", "maxLost": 1}}
-OF_0_5: Mapping[str, Any] = {"task": {"onAgentLost": "wait"}}
-"""The part of AS_IN_CRON that version 0.5.0 has."""
 
 
 def with_fields_of(schedule: Schedule, other: Mapping[str, Any], user: str = "") -> Schedule:

@@ -125,6 +125,9 @@ BY_STATUS = {
 }
 """Errors that Flask and gunicorn find, by their status."""
 
+NO_ROUTE = "this server has no such route. Check the path; a client may need a newer server, or stage 5 (`dts server`)"
+"""The detail of a 404 for a path that no route has."""
+
 RETRY_AFTER = {QUEUE_FULL: 5, UNAVAILABLE: 1, UNANSWERED: 1, TOO_MANY_STREAMS: 5, NOT_READY: 1, RATE_LIMITED: 1}
 """Seconds after which to try again."""
 

@@ -53,9 +53,6 @@ def test_the_test_mode_drops_a_long_value_with_a_warning() -> None:
     assert (task.progress, [warning.kind for warning in task.warnings]) == (None, ["progress-dropped"])
 
 
-def test_it_does_nothing_outside_of_a_task_and_warns_on_an_older_agent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_does_nothing_outside_of_a_task() -> None:
     progress("1/2")
     assert last_progress() is None
-    monkeypatch.setenv("DTS_BOOT", "boot-1")
-    with pytest.warns(RuntimeWarning, match="too old"):
-        progress("1/2")

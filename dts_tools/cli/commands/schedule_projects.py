@@ -15,8 +15,8 @@ def writable_projects(connection: "Connection", stored: Sequence[dict[str, Any]]
     try:
         seen = [project["projectId"] for project in connection.http.ask("GET", "/api/v1/projects")["projects"]]
     except DtsError as error:
-        # These are the answers if the task-api or a task-manager is too old for projects.
-        if error.api_code not in ("NOT_FOUND", "INTERNAL") or any("project" in schedule for schedule in stored):
+        # Stage 4 lacks the route. It must not write to a store whose schedules belong to projects.
+        if error.api_code != "NOT_FOUND" or any("project" in schedule for schedule in stored):
             raise
         return [DEFAULT_PROJECT]
     roles = connection.http.ask("GET", "/api/v1/me").get("roles", ()) if len(seen) > 1 else ()

@@ -14,28 +14,23 @@ if TYPE_CHECKING:
 
 
 def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> None:
-    """Store the schedules of these steps. New ones lose the fields of AS_IN_CRON that the system refuses.
+    """Store the schedules of these steps. If the system refuses the fields of AS_IN_CRON, new ones lose them.
 
-    Only a try shows what all schedulers and task-managers take. An error with another cause comes with every try.
+    Before an agent is live, only a try shows whether the system is of stage 5. Other errors come again on the next try.
     """
-    from dts_tools.crontab.stage5_fields import AS_IN_CRON, OF_0_5, with_fields_of
+    from dts_tools.crontab.stage5_fields import with_fields_of
 
     wanted = {step.schedule_id: step.schedule for step in steps}
     new = [step.schedule_id for step in steps if step.action == "create" and step.schedule.start_by_next]
-    for fields in (AS_IN_CRON, OF_0_5, {}):
-        wanted |= {name: with_fields_of(wanted[name], fields) for name in new}
-        try:
-            put_all(tasks, list(wanted.items()), report)
-            break
-        except (InvalidSchedule, InvalidTask):
-            wanted = {name: schedule for name, schedule in wanted.items() if name not in report.done}
-            if not (fields and new and next(iter(wanted)) == new[0]):
-                raise
-    if fields is OF_0_5:
-        print_note(
-            "warning: a process of the server is too old for maxLost and startByNext. Unlike in cron, a run may start "
-            "again after a reboot, and runs may pile up. `dts docs crontab` says how to add them after the upgrade"
-        )
+    try:
+        put_all(tasks, list(wanted.items()), report)
+    except (InvalidSchedule, InvalidTask):
+        left = {name: schedule for name, schedule in wanted.items() if name not in report.done}
+        refused_id = next(iter(left), None)
+        if not new or refused_id != new[0]:
+            raise
+        left |= {name: with_fields_of(left[name], {}) for name in new}
+        put_all(tasks, list(left.items()), report)
 
 
 def note_users(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:

@@ -22,7 +22,7 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
       dts whoami --json | jq -r .role
 
     \b
-    Exit codes: 0 shown · 3 the server is too old, or commands use a Redis directly ·
+    Exit codes: 0 shown · 3 the API is that of stage 4, or commands use a Redis directly ·
     4 the token is refused, or the session has ended · 5 the server can't be reached
     """
     from dts_client.http import Misdirected, Refused
@@ -37,7 +37,7 @@ def whoami(ctx: click.Context, as_json: bool) -> None:
             if error.status != 404 or isinstance(error, Misdirected):
                 raise
             raise NotFound(
-                f"{connection.api.urls} can't report who you are; that needs dts 0.5.0 on the server"
+                f"{connection.api.urls} can't report who you are; that needs `dts server` or stage 5"
             ) from error
     if as_json:
         print_json(me)

@@ -20,6 +20,8 @@ from dts_tools.output.console import colour_wanted, on_terminal, one_line, print
 _FORMULA = re.compile(r'(^|;)(?=[\s"]*[-+=@－＋＝＠])')
 _MONTH = "jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec"
 _VALUE = re.compile(rf"\W*\d|(true|false)$|({_MONTH})[a-z]*\W*\d", re.IGNORECASE)
+_RECORDED = 0
+"""The column `recorded`, which docs/teaching.md promises. No step counts without a check."""
 _SHORTEST_REMARK = 24
 
 
@@ -41,7 +43,7 @@ class PointsTable:
             "points": None if student.error else self._total(student),
             "possible": self._possible,
             "stages": None if student.error else self._points(student),
-            "recorded": student.recorded,
+            "recorded": [],
             "error": student.error or None,
             "notChecked": student.not_checked,
         }
@@ -58,7 +60,7 @@ class PointsTable:
     def print_row(self, student: StudentResult, *, as_csv: bool) -> None:
         """Print the row of a student."""
         if as_csv:
-            numbers = [self._total(student), self._possible, *self._points(student).values(), len(student.recorded)]
+            numbers = [self._total(student), self._possible, *self._points(student).values(), _RECORDED]
             cells: Sequence[str | int] = [""] * len(numbers) if student.error else numbers
             _print_csv([_as_name(str(student.folder)), *cells, self._remark(student), len(student.not_checked)])
             return
@@ -68,8 +70,7 @@ class PointsTable:
         if on_terminal():
             click.echo(self._aligned(*map(one_line, (*start, not_checked))))
         else:
-            # Scripts read the columns by position, so `recorded` stays the fourth.
-            print_table((), [(*start, str(len(student.recorded)), not_checked)])
+            print_table((), [(*start, str(_RECORDED), not_checked)])
 
     def _aligned(self, folder: str, points: str, remark: str, not_checked: str) -> str:
         widths = (self._widest_name, max(cell_len(self._headings[1]), len("30/30")), cell_len(self._headings[3]))

@@ -43,13 +43,11 @@ def test_runs_do_not_pile_up_while_their_machine_is_off(harness: ScheduleHarness
     assert {(run.spec.max_lost, run.spec.on_agent_lost) for run in runs if run} == {(1, "wait")}
 
 
-def test_an_older_system_gets_the_line_and_recognises_it_after_its_upgrade(
-    harness: ScheduleHarness, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert imports(harness, "maxLost", "startByNext") + imports(harness) == ["create", "keep"]
+def test_a_system_without_stage_5_gets_the_line_without_its_fields(harness: ScheduleHarness) -> None:
+    assert imports(harness, *STAGE_5_FEATURES) + imports(harness) == ["create", "keep"]
     (stored,) = all_schedules(harness.service)
-    assert (stored["task"]["onAgentLost"], "maxLost" in stored["task"]) == ("wait", False)
-    assert "too old for maxLost" in capsys.readouterr().err
+    assert "maxLost" not in stored["task"]
+    assert not stored.get("startByNext")
 
 
 def test_the_deadline_is_when_the_next_run_is_due() -> None:

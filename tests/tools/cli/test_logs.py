@@ -163,14 +163,6 @@ def test_a_follower_crosses_the_cut(dts: Dts, loud: LoudAttempt, lines: int, gap
     assert (loud.gaps_in(result.stdout_bytes), result.exit_code) == (gaps, code)
 
 
-def test_the_full_head_of_an_older_agent_is_explained(dts: Dts, agent: FakeAgent, loud: LoudAttempt) -> None:
-    agent.prints("x" * 512)
-    assert "older release" in dts("logs", loud.task.task_id).stderr
-    dts.clock.acts.extend([lambda: setattr(dts.clock, "now", 60), lambda: None, lambda: agent.succeeds("rest")])
-    result = dts("logs", "-f", "t1")
-    assert (result.stdout, result.stderr.count("older release")) == ("x" * 512 + "rest", 1)
-
-
 @pytest.mark.parametrize("dts", ["store"], indirect=True)
 def test_a_follower_outlasts_a_long_restart_of_the_server(dts: Dts, loud: LoudAttempt) -> None:
     loud.counts(60)

@@ -44,7 +44,6 @@ def test_a_line_with_an_invalid_user_is_left_out() -> None:
 @pytest.mark.parametrize(
     ("agent", "users", "wait"),
     [
-        ({"lacks": []}, False, False),
         ({"lacks": [WAIT], "users": []}, False, False),
         ({"lacks": [], "users": []}, False, True),
         ({"lacks": [], "users": ["root"]}, True, True),
