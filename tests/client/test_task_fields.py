@@ -18,7 +18,8 @@ def test_the_options_are_those_of_the_server() -> None:
 def test_the_test_mode_has_the_fields_and_defaults_of_the_server() -> None:
     defaults = TaskSpec(content="true").model_dump(by_alias=True) | {"content": ""}
     assert defaults == DEFAULTS, f"add the field's JSON name and its default to DEFAULTS in {RECORDS}"
-    assert task_hooks.CHILD_RULES == CHILD_RULES, f"give the field the `child` of its FieldRules in CHILD_RULES in {RECORDS}"
+    advice = f"give the field the `child` of its FieldRules in CHILD_RULES in {RECORDS}"
+    assert task_hooks.CHILD_RULES == CHILD_RULES, advice
 
 
 def test_the_test_mode_has_the_fields_of_steps() -> None:

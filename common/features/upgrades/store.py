@@ -83,15 +83,22 @@ class Features(ClockOperations):
         """Return the boot of each announced process, or "" if it is unknown. Expired announcements are included."""
         with redis_errors():
             announced = self._redis.hgetall(self.keys.announced_features)
-        return {str(process): _boot_of(text) for process, text in announced.items()}
+        return {str(process): _field_of(text, "boot") for process, text in announced.items()}
 
     def running_schedulers(self) -> set[str]:
         """Return the names of the schedulers whose announcements have not expired, whatever their registry."""
+        running = self._running()
+        return {process.removeprefix("scheduler ") for process in running if process.startswith("scheduler ")}
+
+    def running_versions(self) -> set[str]:
+        """Return the versions of the schedulers and task-managers whose announcements have not expired."""
+        return {_field_of(text, "version") for text in self._running().values()}
+
+    def _running(self) -> dict[str, str | bytes]:
         with redis_errors():
             now, _ = self._redis.time()
             announced = self._redis.hgetall(self.keys.announced_features)
-        running = [str(process) for process, text in announced.items() if _expiry_of(text) > now]
-        return {process.removeprefix("scheduler ") for process in running if process.startswith("scheduler ")}
+        return {str(process): text for process, text in announced.items() if _expiry_of(text) > now}
 
     def _feature_keys(self) -> list[str]:
         return [self.keys.announced_features, self.keys.used_features]
@@ -102,10 +109,10 @@ def _announcement(features: Iterable[str], seconds: float, boot_id: str) -> list
     return [str(milliseconds(seconds)), json.dumps(announced)]
 
 
-def _boot_of(announcement: str | bytes) -> str:
+def _field_of(announcement: str | bytes, name: str) -> str:
     # It may have been changed by hand.
     with suppress(ValueError, TypeError, KeyError):
-        return str(json.loads(announcement)["boot"])
+        return str(json.loads(announcement)[name])
     return ""
 
 

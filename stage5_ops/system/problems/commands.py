@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 COLUMNS = ("problemId", "since", "silencedUntil", "summary", "advice")
 MOST_FAILING = 20
 """How many failing jobs get a line of their own."""
+MOST_OLDER_AGENTS = 20
+"""How many agents of older releases are named."""
 SLOW = 15.0
 """After so many seconds without an answer, `dts status` prints advice. A request to a frozen API takes minutes."""
 NO_ANSWER = (
@@ -58,7 +60,8 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     The command uses your login or, on the server's machine, the server's data directory.
 
     On standard error, it also lists the jobs whose newest run has failed, the jobs with open work (work that still has
-    to be repaired or closed), and everything that is paused. These don't change the exit code.
+    to be repaired or closed), everything that is paused, and the agents whose release is older than the server's.
+    These don't change the exit code.
 
     To stop the notifications about a problem for a day, run `dts silence ID --for 1d`.
 
@@ -79,6 +82,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         failing = _read_failing(connection)
         open_work = read_open_work(connection.http)
         paused = read_pauses(connection.http)
+        older_agents = _read_older_agents(connection)
         now = connection.clock.time()
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
@@ -86,7 +90,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     has_paused_jobs = paused["pausedSchedules"] or any(pause["state"] == "active" for pause in paused["pauses"])
     is_all_done = failing == [] and open_work is not None and not owed and not has_paused_jobs
     if as_json:
-        print_json({**found, "failing": failing, "openWork": open_work, **paused})
+        print_json({**found, "failing": failing, "openWork": open_work, "olderAgents": older_agents, **paused})
     elif not problems:
         print_note(Cell("No problems.", "green") if is_all_done else "The system itself works.")
     elif on_terminal():
@@ -100,6 +104,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         note_paused_schedules(paused["pausedSchedules"])
         _note_failing(failing or [], owed, now)
         note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
+        _note_older_agents(older_agents or [])
         _note_silences(found)
         _note_local_advice(problems if is_local else ())
     if not is_local:
@@ -190,6 +195,28 @@ def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | Non
     except DtsError as error:
         print_note(f"warning: the failing jobs can't be listed: {error}")
         return None
+
+
+def _read_older_agents(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
+    """Return None if they can't be read, like `_read_failing`."""
+    from dts_client.errors import DtsError
+    from dts_client.problems import PATH
+
+    try:
+        return list(connection.http.ask("GET", f"{PATH}/older-agents")["agents"])
+    except DtsError as error:
+        print_note(f"warning: the releases of the agents can't be checked: {error}")
+        return None
+
+
+def _note_older_agents(agents: Sequence[Mapping[str, str]]) -> None:
+    if not agents:
+        return
+    names = ", ".join(f"{agent['agent']} ({agent['version']})" for agent in agents[:MOST_OLDER_AGENTS])
+    if others := agents[MOST_OLDER_AGENTS:]:
+        names += f" and {len(others)} more"
+    server_version = agents[0]["serverVersion"]
+    print_note(f"These agents are older than the server ({server_version}): {names}. Upgrade them: `dts docs upgrade`")
 
 
 def _note_local_advice(problems: Sequence[Mapping[str, Any]]) -> None:

@@ -16,6 +16,7 @@ from stage5_ops.base.problems import (
     SilenceDocument,
     why_not_silenced,
 )
+from stage5_ops.system.problems.older_agents import OlderAgent
 from stage5_ops.system.problems.operations import StoreProblems
 
 
@@ -50,6 +51,17 @@ class FailingJobsShown(ApiModel):
     failing: list[FailingJobShown]
 
 
+@fields_from(OlderAgent)
+class OlderAgentShown(ApiModel):
+    """A live agent whose release is older than the server's."""
+
+
+class OlderAgentsShown(ApiModel):
+    """The agents to upgrade, by name."""
+
+    agents: list[OlderAgentShown]
+
+
 class Silence(ApiModel):
     """A time without messages about a problem."""
 
@@ -80,6 +92,12 @@ ROUTES = [
         ResponseSpec("The failing jobs and schedules.", FailingJobsShown),
         lambda found, _: {"failing": found},
         named="listFailingJobs",
+    ),
+    plain_route(
+        StoreProblems.older_agents,
+        ResponseSpec("The agents to upgrade.", OlderAgentsShown),
+        lambda found, _: {"agents": found},
+        named="listOlderAgents",
     ),
     route_for(
         StoreProblems.silence_problem,

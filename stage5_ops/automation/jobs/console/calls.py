@@ -8,7 +8,7 @@ from typing import Any
 from common.domain.errors import InvalidJob
 from common.features.stage5.http_call import call_line
 from common.text.yaml_files import yaml_text
-from stage5_ops.automation.jobs.console.editing.machines import known_machines, old_agents_warning
+from stage5_ops.automation.jobs.console.editing.machines import known_machines, no_http_warning
 from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.url_scripts import call_of_script, url_scripts, with_http
@@ -34,7 +34,7 @@ def conversion_of(visit: PageRequest, job: Mapping[str, Any]) -> Conversion | No
         return Conversion({}, str(error))
     machines = known_machines(visit)
     for task in converted.tasks.values():
-        if warning := old_agents_warning(machines, task, visit.words):
+        if warning := no_http_warning(machines, task, visit.words):
             return Conversion({}, warning)
     return Conversion({path: yaml_text([{"http": call_of_script(task)}]) for path, task in scripts.items()})
 

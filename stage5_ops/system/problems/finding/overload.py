@@ -10,7 +10,7 @@ SUMMARY = phrase("found.overloaded", "The server is overloaded, so tasks start l
 ADVICE = phrase(
     "found.overloaded-do",
     "No task is lost, and it recovers when the load ends. If it lasts, give it more cores or a faster disk, "
-    "add servers, or give each task more work. Upgrade agents older than 0.17.0: they send output much more often.",
+    "add servers, or give each task more work.",
 )
 
 

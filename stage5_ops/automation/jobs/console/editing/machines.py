@@ -52,7 +52,7 @@ def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Mistake]:
         if task.type not in machines.types:
             why = visit.words("editor.unknown-type", type=task.type, types=", ".join(sorted(machines.types)))
             yield Mistake((*path, "type"), "", why)
-        if why := old_agents_warning(machines, task, visit.words):
+        if why := no_http_warning(machines, task, visit.words):
             yield Mistake((*path, "http"), "", why)
         wanted = _fixed_labels(task)
         if offered and not any(wanted.items() <= labels.items() for labels in offered):
@@ -60,16 +60,16 @@ def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Mistake]:
             yield Mistake((*path, "labels"), "", why)
 
 
-def old_agents_warning(machines: Machines, task: TaskSpec, words: Catalogue) -> str:
-    """Return a warning if a task with `http` would wait for the upgrade of an agent, or ''."""
+def no_http_warning(machines: Machines, task: TaskSpec, words: Catalogue) -> str:
+    """Return a warning if a task with `http` would wait because its agents can't call URLs, or ''."""
     each = getattr(task, "on_each", False)
     wanted = _fixed_labels(task).items()
     fitting = [name for name in machines.knows_http if wanted <= (machines.labels[name] | {AGENT_LABEL: name}).items()]
     if isinstance(each, list):
         fitting = [name for name in fitting if name in each]
-    old = [name for name in fitting if not machines.knows_http[name]]
-    if task.http and old and (each or old == fitting):
-        return words("editor.old-agents", machines=listed(old))
+    unable = [name for name in fitting if not machines.knows_http[name]]
+    if task.http and unable and (each or unable == fitting):
+        return words("editor.no-http", machines=listed(unable))
     return ""
 
 

@@ -1,0 +1,80 @@
+"""`dts status` and `dts doctor` name the agents whose release is older than the server's."""
+
+import json
+
+import pytest
+from click.testing import CliRunner
+
+from common.settings import Settings
+from dts_tools.cli.root import root
+from stage5_ops.system.problems.doctor import checks
+from stage5_ops.system.problems.older_agents import find_older_agents
+from tests.stage5.console.conftest import ConsoleBackend, MakeApi
+from tests.stage5.console.test_problems import _recent_scans, dts, finds
+
+pytestmark = pytest.mark.long
+
+__all__ = ["_recent_scans"]
+
+
+def server(backend: ConsoleBackend, name: str, version: str, seconds: float = 600) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("common.features.upgrades.store.release", lambda: version)
+        backend.store.announce(f"manager {name}", [], seconds)
+
+
+def agents(backend: ConsoleBackend, **versions: str) -> None:
+    for name, version in versions.items():
+        assert backend.leases.take(name, "b", 600, {"version": version})
+
+
+def older(backend: ConsoleBackend, projects: frozenset[str] | None = None) -> list[str]:
+    return [agent["agent"] for agent in find_older_agents(backend.store, projects)]
+
+
+@pytest.fixture
+def site(backend: ConsoleBackend) -> ConsoleBackend:
+    backend.redis.delete(backend.store.keys.announced_features)
+    server(backend, "m1", "0.26.0")
+    agents(backend, db1="0.9.0", web1="0.25.0", same="0.26.0", newer="0.100.0")
+    return backend
+
+
+def test_status_names_them_and_reports_no_problem(site: ConsoleBackend, make_api: MakeApi) -> None:
+    finds(site)
+    for shown in (dts(site, "status"), CliRunner().invoke(root, ["status", "--api-url", make_api().serve()])):
+        assert (shown.exit_code, shown.stdout, "No problems." in shown.stderr) == (0, "", True)
+        assert "older than the server (0.26.0): db1 (0.9.0), web1 (0.25.0). Upgrade them" in shown.stderr
+    first, _ = json.loads(dts(site, "status", "--json").stdout)["olderAgents"]
+    assert first == {"agent": "db1", "version": "0.9.0", "serverVersion": "0.26.0"}
+
+
+def test_status_counts_the_rest_of_a_large_fleet(site: ConsoleBackend) -> None:
+    agents(site, **{f"a{number:02}": "0.25.0" for number in range(20)})
+    finds(site)
+    assert "a19 (0.25.0) and 2 more. Upgrade" in dts(site, "status").stderr
+
+
+def test_doctor_names_them_in_a_warning(site: ConsoleBackend) -> None:
+    (found,) = [check for check in checks(site.store, Settings()) if check.name == "older agents"]
+    assert (found.verdict, found.seen) == ("warn", "older than the server (0.26.0): db1 (0.9.0), web1 (0.25.0)")
+
+
+def test_agents_that_are_off_or_have_no_known_release_are_not_named(site: ConsoleBackend) -> None:
+    agents(site, source="0", custom="my agent", silent="")
+    site.redis.delete(site.store.keys.agent("db1"))
+    assert older(site) == ["web1"]
+
+
+def test_the_oldest_running_server_counts(site: ConsoleBackend) -> None:
+    server(site, "m2", "0.25.0")
+    assert older(site) == ["db1"]
+    server(site, "m2", "0.25.0", seconds=-60)
+    assert older(site) == ["db1", "web1"]
+    server(site, "m1", "0.26.0", seconds=0)
+    assert older(site) == []
+
+
+def test_a_project_does_not_see_the_agents_of_another(site: ConsoleBackend) -> None:
+    assert older(site, frozenset({"default"})) == ["db1", "web1"]
+    assert older(site, frozenset({"billing"})) == []
