@@ -20,7 +20,7 @@ import rpyc
 from rpyc.core import consts
 from rpyc.core.channel import Channel
 from rpyc.core.stream import SocketStream
-from rpyc.lib import Timeout
+from rpyc.lib import Timeout, spawn
 from rpyc.utils.server import ThreadedServer
 
 CALL_REQUEST_TYPE = 64
@@ -43,7 +43,12 @@ class ProtocolError(Exception):
 
 
 class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no types
-    """One side of the connection. One thread may use it at a time. Its root answers calls, or is None."""
+    """One side of the connection. One thread may use it at a time. Its root answers calls."""
+
+    def __init__(self, root: "CallHandler", channel: Channel, config: dict[str, Any]) -> None:
+        super().__init__(root, channel, config)
+        self._answer = root.answer
+        self._stream = channel.stream
 
     def call(self, method: str, body: bytes, timeout: float) -> bytes:
         """Send one call to the other side, wait for its reply, and return the reply's bytes.
@@ -64,12 +69,13 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 
     def has_input(self) -> bool:
         """Return whether data has arrived, or the other side has closed. Raises EOFError if this side is closed."""
-        return bool(self._channel.poll(0))
+        return bool(self._stream.poll(0))
 
     def close(self) -> None:
         """Close at once, without a message to the other side, which may not respond any more."""
-        if not self.closed:
-            self._cleanup()
+        # rpyc would say goodbye and wait for a reply. It skips that if the stream is closed.
+        self._stream.close()
+        super().close()
 
     @classmethod
     def _request_handlers(cls) -> dict[int, Callable[..., Any]]:
@@ -78,11 +84,9 @@ class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no typ
 
     def _serve_call(self, method: Any, body: Any) -> bytes:
         """Pass an incoming call to this side's CallHandler, and return its encoded reply."""
-        # rpyc keeps the CallHandler in `_local_root`. A side without one accepts no calls.
-        if not (isinstance(method, str) and isinstance(body, bytes) and self._local_root):
+        if not (isinstance(method, str) and isinstance(body, bytes)):
             raise ProtocolError("a call must have a method and bytes")
-        reply: bytes = self._local_root.answer(method, body)
-        return reply
+        return self._answer(method, body)
 
     def _box(self, obj: Any) -> Any:
         """Pack an object for sending: always by value, where rpyc might send a reference to it."""
@@ -244,16 +248,16 @@ class ThreadPerConnection(ThreadedServer):  # type: ignore[misc]  # rpyc has no 
     """rpyc's server, which calls `serve` in a new thread for each connection."""
 
     def __init__(self, serve: Callable[[socket.socket], None], host: str, port: int) -> None:
-        self._authenticate_and_serve_client = serve
+        self._serve = serve
         super().__init__(
             CallHandler(_refuse_call), host, ipv6=":" in host, port=port, auto_register=False, logger=_rpyc_log
         )
 
     def open(self) -> None:
         """Start to accept connections."""
-        self._listen()
+        self.listener.listen(self.backlog)
 
     def start_thread(self, accepted: socket.socket) -> None:
         """Serve an accepted connection in a new thread."""
         self.clients.add(accepted)
-        self._accept_method(accepted)
+        spawn(self._serve, accepted)

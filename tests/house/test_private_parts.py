@@ -19,29 +19,26 @@ USED = {
         "gunicorn.workers.gthread:PollableMethodQueue": "_queue",
     },
     "common/transports/kafka/internals.py": {
-        "kafka:KafkaAdminClient": "_controller_id _manager _send_request_to_controller",
-        "kafka:KafkaConsumer": "_client _coordinator _fetcher _manager _net",
-        "kafka:KafkaProducer": "_closed _metadata _sender _unregister_cleanup",
+        "kafka:KafkaAdminClient": "_controller_id _send_request_to_controller",
+        "kafka:KafkaConsumer": "_coordinator _fetcher",
+        "kafka:KafkaProducer": "_closed _sender",
         "kafka.consumer.fetcher:Fetcher": "_completed_fetches _fetch_futures _reset_task",
         "kafka.coordinator.consumer:ConsumerCoordinator": "_join_task",
-        "kafka.net.manager:KafkaConnectionManager": "_build_transport _connect _net",
+        "kafka.net.manager:KafkaConnectionManager": "_build_transport _connect",
         "kafka.net.transport:KafkaTCPTransport": "_sock_recv",
-        "kafka.producer.sender:Sender": "_client",
     },
     "common/registries/zookeeper/connection.py": {
-        "kazoo.client:KazooClient": "_call _conn_retry _connection _pending _session_timeout _stopped",
+        "kazoo.client:KazooClient": "_call _connection _pending",
         "kazoo.protocol.connection:ConnectionHandler": (
             "_connect _connection_routine _expand_client_hosts _invoke _read _read_socket _socket _submit"
         ),
     },
     "common/transports/redis/internals.py": {
-        "redis:Connection": "_connect _parser _sock",
+        "redis:Connection": "_sock",
         "redis:SSLConnection": "_wrap_socket_with_ssl",
-        "redis.retry:Retry": "_supported_errors",
     },
     "common/rpc/transport.py": {
-        "rpyc:Connection": "_box _box_exc _channel _cleanup _local_root _request_handlers _unbox _unbox_exc",
-        "rpyc:ThreadedServer": "_accept_method _authenticate_and_serve_client _listen",
+        "rpyc:Connection": "_box _box_exc _request_handlers _unbox _unbox_exc",
     },
     "stage4_api/api/app.py": {"werkzeug.routing:Rule": "_compile_builder"},
     "dts_client/django.py": {"django_tasks.base:TaskResult": "_return_value"},

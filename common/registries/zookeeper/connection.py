@@ -193,7 +193,8 @@ class Kazoo(KazooClient):  # type: ignore[misc]
             logger=_kazoo_log,
             **access,
         )
-        self._connection = _Connection(self, self._conn_retry.copy(), logger=_kazoo_log)
+        self._requested_seconds = seconds
+        self._connection: Any = _Connection(self, self._connection.retry_sleeper, logger=_kazoo_log)
 
     def create_outside(self, path: str) -> Any:
         """Begin to create a node above the chroot. It is open to all users, so that others can have paths below it."""
@@ -204,7 +205,7 @@ class Kazoo(KazooClient):  # type: ignore[misc]
     @property
     def session_seconds(self) -> float:
         """The granted session timeout, or the requested one while there is no session."""
-        return self.granted or self._session_timeout / 1000
+        return self.granted or self._requested_seconds
 
     @property
     def has_pending_requests(self) -> bool:
@@ -212,5 +213,6 @@ class Kazoo(KazooClient):  # type: ignore[misc]
 
     @property
     def gave_up(self) -> bool:
+        """Return whether the connection's thread has ended. While `stop` runs, the answer has no meaning."""
         # Restarting a connection that has not started would wait for its end for ever.
-        return self._connection.has_ended and not self._stopped.is_set()
+        return bool(self._connection.has_ended)

@@ -7,22 +7,20 @@ from functools import partial
 from typing import Any, TypeVar
 
 from kafka.errors import KafkaTimeoutError
-from kafka.net.compat import KafkaNetClient
-from kafka.net.selector import NetworkSelector
 
 from common.transports.kafka.connection_errors import NoBroker
-from common.transports.kafka.internals import ConnectionManager
+from common.transports.kafka.internals import Client, ConnectionManager, Network
 
-Client = TypeVar("Client")
+C = TypeVar("C", bound=Client)
 
 HEAD_START = 1.0
 """For how many seconds only one host is tried."""
 
 
-def bootstrap(client: Callable[..., Client], servers: Sequence[str], **options: Any) -> Client:
+def bootstrap(client_class: type[C], servers: Sequence[str], **options: Any) -> C:
     """Create a client of this class with these options. Raises KafkaError, and NoBroker if no connection works."""
     managers: list[ConnectionManager] = []
-    create = partial(_create, client, options=options, managers=managers)
+    create = partial(_create, client_class, options=options, managers=managers)
     try:
         return _first_to_connect(create, servers)
     except KafkaTimeoutError as error:
@@ -30,7 +28,7 @@ def bootstrap(client: Callable[..., Client], servers: Sequence[str], **options: 
         raise NoBroker(errors or dict.fromkeys(servers, error)) from error
 
 
-def _first_to_connect(create: Callable[[Sequence[str]], Client], servers: Sequence[str]) -> Client:
+def _first_to_connect(create: Callable[[Sequence[str]], C], servers: Sequence[str]) -> C:
     """Return the first client that connects.
 
     kafka-python skips a host that refuses connections, but spends its whole time limit on one that does not answer.
@@ -52,23 +50,25 @@ def _first_to_connect(create: Callable[[Sequence[str]], Client], servers: Sequen
 
 
 def _create(
-    client: Callable[..., Client], servers: Sequence[str], options: Mapping[str, Any], managers: list[ConnectionManager]
-) -> Client:
+    client_class: type[C], servers: Sequence[str], options: Mapping[str, Any], managers: list[ConnectionManager]
+) -> C:
     """Create a client, and add its connections to `managers`.
 
     If a client can't connect, kafka-python (3.0.13) leaves its thread and sockets open. This closes them.
     """
+    networks: list[Network] = []
     with ExitStack() as on_failure:
 
-        def network(**config: Any) -> KafkaNetClient:
-            selector = NetworkSelector(**config)
-            manager = ConnectionManager(selector, **config)
-            managers.append(manager)
-            return on_failure.enter_context(closing(KafkaNetClient(selector, manager)))
+        def create_network(**config: Any) -> Network:
+            network = on_failure.enter_context(closing(client_class.network_class(**config)))
+            networks.append(network)
+            managers.append(network.manager)
+            return network
 
-        created = client(bootstrap_servers=list(servers), kafka_client=network, **options)
+        client = client_class(bootstrap_servers=list(servers), kafka_client=create_network, **options)
+        [client.network] = networks
         on_failure.pop_all()
-        return created
+        return client
 
 
 def _close(done: Future[Any]) -> None:

@@ -12,7 +12,9 @@ from typing import Any
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer
 from kafka.errors import KafkaConnectionError, KafkaError, KafkaTimeoutError, UnknownTopicOrPartitionError
+from kafka.net.compat import KafkaNetClient
 from kafka.net.manager import KafkaConnectionManager
+from kafka.net.selector import NetworkSelector
 
 MIN_GROUP_WAIT_MS = 50
 """The least time to wait for a reply of the consumer group."""
@@ -27,6 +29,7 @@ class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-
 
     def __init__(self, net: Any, **config: Any) -> None:
         super().__init__(net, **config)
+        self._event_loop = net
         self._failed_at: dict[int | str, float] = {}
         """When the last connection to each broker failed, unless a later one has worked."""
         self.errors: dict[str, Exception] = {}
@@ -62,7 +65,7 @@ class ConnectionManager(KafkaConnectionManager):  # type: ignore[misc]  # kafka-
         conn.init_future.add_callback(lambda _: self._failed_at.pop(node.node_id, None))
         conn.close_future.add_errback(note_failure)
         # kafka-python (3.0.13) waits up to 30 s for a connection, and for ever for its TLS handshake.
-        self._net.call_later(self.config["request_timeout_ms"] / 1000, close_if_still_connecting)
+        self._event_loop.call_later(self.config["request_timeout_ms"] / 1000, close_if_still_connecting)
         await super()._connect(node, conn, **options)
 
     async def _build_transport(self, node: Any, **options: Any) -> Any:
@@ -91,17 +94,49 @@ def _data_before_error(receive: Receive) -> Receive:
     return receive_in_order
 
 
-class Admin(KafkaAdminClient):  # type: ignore[misc]  # kafka-python has no types
+class Network(KafkaNetClient):  # type: ignore[misc]  # kafka-python has no types
+    """The event loop and the connections of one client. kafka-python takes it by the option `kafka_client`."""
+
+    def __init__(self, **config: Any) -> None:
+        event_loop = NetworkSelector(**config)
+        self.manager = ConnectionManager(event_loop, **config)
+        super().__init__(event_loop, self.manager)
+
+
+class ProducerNetwork(Network):
+    """Works around a busy loop in kafka-python's producer while a broker is unreachable."""
+
+    def connection_delay(self, node_id: int) -> float:
+        """Return the milliseconds until the next reconnect.
+
+        kafka-python (3.0.13) returns seconds here, but its producer reads them as milliseconds, and waits too briefly.
+        """
+        seconds: float = super().connection_delay(node_id)
+        return min(1000 * seconds, MAX_RECONNECT_DELAY_MS)
+
+
+class Client:
+    """The base of the three clients. Create them with `bootstrap`, which sets `network`."""
+
+    network_class = Network
+    network: Network
+
+    def __init__(self, **options: Any) -> None:
+        """Pass the options on to the class of kafka-python."""
+        super().__init__(**options)
+
+
+class Admin(Client, KafkaAdminClient):  # type: ignore[misc]  # kafka-python has no types
     """An admin client that can create and delete topics after any one broker is lost."""
 
     async def _send_request_to_controller(self, *request: Any, **options: Any) -> Any:
         # Kafka names a random broker as its controller, and kafka-python (3.0.13) keeps that one after its death.
         # So ask a broker that is connected. It passes the request on, or refuses it, and then the real one is asked.
-        self._controller_id = self._manager.least_loaded_node()
+        self._controller_id = self.network.manager.least_loaded_node()
         return await super()._send_request_to_controller(*request, **options)
 
 
-class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
+class Consumer(Client, KafkaConsumer):  # type: ignore[misc]  # kafka-python has no types
     """A consumer that can report whether it is connected, because `poll` returns nothing in both cases.
 
     It also works around late answers of the group. If a poll times out first, kafka-python (3.0.13) discards the
@@ -163,7 +198,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
             if not coordinator.need_rejoin():
                 coordinator.request_rejoin()
             # Wait for the reply in kafka-python's event loop.
-            self._net.run(self._resume_join, coordinator, max(timeout_ms, MIN_GROUP_WAIT_MS))
+            self.network.manager.run(self._resume_join, coordinator, max(timeout_ms, MIN_GROUP_WAIT_MS))
             if coordinator._join_task is not None:  # noqa: SLF001
                 # Still joining. Skip the poll, because it would discard a reply that arrives just now.
                 return {}
@@ -180,7 +215,7 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
         if has_reply:
             # kafka-python uses the reply only if `_join_task` is still pending; otherwise it joins again.
             # So schedule a new task in its event loop, which only returns the reply that has arrived.
-            coordinator._join_task = self._manager.call_soon(await_reply)  # noqa: SLF001
+            coordinator._join_task = self.network.manager.call_soon(await_reply)  # noqa: SLF001
         await coordinator.join_group_async(timeout_ms=timeout_ms)
 
     @property
@@ -191,39 +226,31 @@ class Consumer(KafkaConsumer):  # type: ignore[misc]  # kafka-python has no type
     @property
     def is_connected(self) -> bool:
         """Return whether it is connected to any broker now."""
-        nodes = [broker.node_id for broker in self._client.cluster.brokers()]
+        nodes = [broker.node_id for broker in self.network.cluster.brokers()]
         if self._coordinator is not None:
             # A group member without partitions is only connected to the coordinator.
             nodes.append(self._coordinator.coordinator_id)
-        return any(self._client.connected(node) for node in nodes)
+        return any(self.network.connected(node) for node in nodes)
 
 
-def connection_errors(client: KafkaAdminClient | KafkaConsumer) -> Mapping[str, Exception]:
+def connection_errors(client: Client) -> Mapping[str, Exception]:
     """Return the last error of the connection to each host:port."""
-    errors: Mapping[str, Exception] = client._manager.errors  # noqa: SLF001
-    return errors
+    return client.network.manager.errors
 
 
-def known_brokers(admin: KafkaAdminClient) -> list[int]:
+def known_brokers(admin: Admin) -> list[int]:
     """Return the ids of the brokers that Kafka has listed as live, without a request."""
-    return [broker.node_id for broker in admin._manager.cluster.brokers()]  # noqa: SLF001
+    return [broker.node_id for broker in admin.network.cluster.brokers()]
 
 
 def _callback_that_sets(event: threading.Event) -> Callable[[object], None]:
     return lambda _: event.set()
 
 
-class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no types
+class Producer(Client, KafkaProducer):  # type: ignore[misc]  # kafka-python has no types
     """A producer that neither polls an unavailable broker all the time, nor waits for it when it is closed."""
 
-    def __init__(self, **options: Any) -> None:
-        """Create a producer, and work around a busy loop in kafka-python while a broker is unreachable."""
-        super().__init__(**options)
-        client = self._sender._client  # noqa: SLF001
-        delay_in_seconds = client.connection_delay
-        # `connection_delay` returns the seconds until the next reconnect. kafka-python (3.0.13) reads that number as
-        # milliseconds, and so waits far too briefly. Convert it.
-        client.connection_delay = lambda node: min(1000 * delay_in_seconds(node), MAX_RECONNECT_DELAY_MS)
+    network_class = ProducerNetwork
 
     def send(self, topic: str, *message: Any) -> Any:
         """See KafkaProducer.send. Raises KafkaError also if the producer or the topic goes away during the call."""
@@ -232,16 +259,16 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
         except (RuntimeError, ValueError) as error:
             if self._closed:
                 raise KafkaConnectionError("the connection was abandoned") from error
-            if self._metadata.partitions_for_topic(topic) is None:
+            if self.network.cluster.partitions_for_topic(topic) is None:
                 raise UnknownTopicOrPartitionError(topic) from error
             raise
 
     def has_metadata(self, topic: str) -> bool:
         """Return whether it has a topic's metadata, so that `send` won't block. If not, it begins to load that."""
-        if self._metadata.partitions_for_topic(topic) is not None:
+        if self.network.cluster.partitions_for_topic(topic) is not None:
             return True
         self._sender.add_topic(topic)
-        self._metadata.request_update()
+        self.network.cluster.request_update()
         return False
 
     def load_metadata(self, topic: str) -> None:
@@ -251,7 +278,8 @@ class Producer(KafkaProducer):  # type: ignore[misc]  # kafka-python has no type
 
     def discard(self) -> None:
         """Discard messages without a confirmation and close. Does not block."""
-        # Otherwise it would wait for the broker when it is garbage-collected.
+        # With this flag, `close` only removes the producer's exit handler. It waits for the broker neither now, nor
+        # when the producer is garbage-collected.
         self._closed = True
-        self._unregister_cleanup()
+        self.close(timeout=0)
         self._sender.force_close()

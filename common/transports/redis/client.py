@@ -1,16 +1,17 @@
 """Connecting to Redis: two kinds of client."""
 
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 from urllib.parse import urlsplit
 
 from redis import ConnectionPool, DriverInfo, RedisError, __version__
 from redis.backoff import ExponentialBackoff
+from redis.retry import Retry
 
 from common.domain.errors import BadSetting
-from common.transports.redis.errors import redis_errors
+from common.transports.redis.errors import redis_errors, was_certainly_not_executed
 from common.transports.redis.failover import TLS_OPTIONS, failover_connection
-from common.transports.redis.internals import FirstErrorRetry
 from common.transports.redis.replication import ReplicatedClient, split_replicas_option
 from common.transports.redis.safety import check_server_safety
 
@@ -34,6 +35,34 @@ CLIENT_OPTIONS: dict[str, Any] = {
 _DRIVER = DriverInfo(lib_version=__version__)
 """Without it, redis-py searches the installed packages for its own version, for each connection."""
 PORT_WRONG = "its port is not a number up to 65535. In a password write / as %2F, # as %23, ? as %3F and @ as %40"
+
+T = TypeVar("T")
+
+
+class FirstErrorRetry(Retry):
+    """If all tries fail, raises the error of the first one that may have been carried out, if there is one."""
+
+    def call_with_retry(self, do: Callable[[], T], fail: Callable[..., Any], *args: Any, **kwargs: Any) -> T:
+        """Call `do` with retries. If all fail, prefer the first error after which the command may have been executed.
+
+        A later error, like a refused connection, would wrongly suggest that nothing was done.
+        redis-py calls `fail` with each error of the kinds that it retries, including the last one.
+        """
+        failures: list[Exception] = []
+
+        def record_failure(error: Exception, *failure_count: int) -> None:
+            failures.append(error)
+            fail(error, *failure_count)
+
+        try:
+            return super().call_with_retry(do, record_failure, *args, **kwargs)
+        except Exception as last_error:
+            if last_error not in failures:
+                raise
+            ambiguous_errors = [error for error in failures if not was_certainly_not_executed(error)]
+            if ambiguous_errors and last_error is not ambiguous_errors[0]:
+                raise ambiguous_errors[0] from last_error
+            raise
 
 
 def connect(

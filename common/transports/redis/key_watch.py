@@ -2,14 +2,15 @@
 
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 from redis import Redis, RedisError, ResponseError
+from redis.connection import DefaultParser
 
 from common.clock import Clock
 from common.transports.redis.blocking import Interruption
 from common.transports.redis.client import redis_errors
-from common.transports.redis.internals import on_invalidation
 from common.transports.redis.replication import ReplicatedClient
 
 PAUSE_AFTER_DISCONNECT = 10.0
@@ -35,7 +36,8 @@ class KeyWatch:
         self._notification_connection: Any = None
         # The clients of fakeredis and of the simulation have no sockets, and the older protocol has no such messages.
         if isinstance(redis, ReplicatedClient) and str(redis.get_connection_kwargs().get("protocol")) == "3":
-            self._notification_connection = redis.connection_pool.connection_class(**redis.get_connection_kwargs())
+            options = redis.get_connection_kwargs() | {"parser_class": partial(_create_parser, self._changed_keys)}
+            self._notification_connection = redis.connection_pool.connection_class(**options)
         self.interrupt = self._interruption if self._notification_connection else None
 
     def any_exists(self, keys: Sequence[str]) -> bool:
@@ -61,7 +63,6 @@ class KeyWatch:
                 if not self.has_notifications:
                     self._notification_connection.send_command("CLIENT", "TRACKING", "ON")
                     self._notification_connection.read_response()
-                    on_invalidation(self._notification_connection, self._changed_keys.update)
                 # A health check could reconnect, which would end the tracking unnoticed.
                 self._notification_connection.send_command("EXISTS", *keys, check_health=False)
                 self._notification_connection.read_response()
@@ -97,3 +98,15 @@ class KeyWatch:
                 self.close()
                 pause = PAUSE_AFTER_REFUSAL if isinstance(error, ResponseError) else PAUSE_AFTER_DISCONNECT
                 self._retry_at = self._clock.monotonic() + pause
+
+
+def _create_parser(changed_keys: set[str], **options: Any) -> Any:
+    """Return a parser that adds the keys in each notification to `changed_keys`. By default, redis-py drops them."""
+    parser: Any = DefaultParser(**options)
+    parser.set_invalidation_push_handler(partial(_add_changed_keys, changed_keys))
+    return parser
+
+
+def _add_changed_keys(changed_keys: set[str], notification: list[Any]) -> None:
+    # A notification is ["invalidate", keys]. After a flush, the keys are None.
+    changed_keys.update(notification[1] or [])

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from redis import Redis, exceptions
+from redis import Connection, Redis, exceptions
 from redis.backoff import NoBackoff
 from redis.connection import parse_url
 from redis.retry import Retry
@@ -21,7 +21,7 @@ from redis.retry import Retry
 from common.transports.redis.errors import ANNOUNCED
 from common.transports.redis.failover import TLS_OPTIONS as TLS_OPTIONS  # noqa: PLC0414
 from common.transports.redis.failover import ReconnectOnFailover, SentinelPool
-from common.transports.redis.internals import OpenSocketHook, TlsConnection
+from common.transports.redis.internals import TlsConnection
 
 SCHEMES = ("redis+sentinel", "rediss+sentinel")
 PORT = 26379
@@ -245,22 +245,27 @@ class MasterPool(SentinelPool):
         self.master.close()
 
 
-class _ToMaster(ReconnectOnFailover, OpenSocketHook):
+class _ToMaster(ReconnectOnFailover, Connection):
     """A connection that asks for the master's address each time it connects."""
 
     def __init__(self, *, master: MasterLocator, **options: Any) -> None:
         self._master = master
         super().__init__(**options)  # type: ignore[no-untyped-call]
 
-    def open_socket(self) -> Any:
+    def connect_check_health(self, check_health: bool = True, retry_socket_connect: bool = True) -> None:
+        """Make one try to connect. redis-py's own retries here would keep the address, so only the caller retries."""
+        if self.is_connected:
+            return
         self.host, self.port = self._master.address()
         self.epoch = self._master.epoch
         try:
-            return super().open_socket()
-        except OSError as error:
-            self._master.doubt()
-            if isinstance(error, ssl.SSLCertVerificationError) and error.verify_code in _NAME_MISMATCHES:
-                raise exceptions.ConnectionError(f"connecting to {self.host}, {ANNOUNCED}: {error}") from error
+            super().connect_check_health(check_health, retry_socket_connect=False)
+        except (exceptions.ConnectionError, exceptions.TimeoutError) as error:
+            socket_error = error.__context__
+            if isinstance(socket_error, OSError):
+                self._master.doubt()
+            if isinstance(socket_error, ssl.SSLCertVerificationError) and socket_error.verify_code in _NAME_MISMATCHES:
+                raise exceptions.ConnectionError(f"connecting to {self.host}, {ANNOUNCED}: {socket_error}") from error
             raise
 
     def on_primary_lost(self) -> None:
