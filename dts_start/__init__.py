@@ -21,6 +21,7 @@ def command() -> None:
     folders = list((found.submodule_search_locations if found else None) or ())
     if COMMON not in map(os.path.realpath, folders):
         sys.exit(_foreign(folders[0] if folders else found.origin if found else None))
+    require_client()
     # pydantic would search all installed packages for plugins, for each command and each process that it starts.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "true")
     import_module("dts_start.quick").start_quickly()
@@ -40,6 +41,14 @@ def load_common() -> None:
         raise ImportError(f"dts: {COMMON} is missing; install dts again")
     sys.modules["common"] = module_from_spec(spec)
     spec.loader.exec_module(sys.modules["common"])
+
+
+def require_client() -> None:
+    """Exit with advice if the package dts_client has been deleted."""
+    found = find_spec("dts_client")
+    # A folder that has lost its __init__.py is still found, but has no origin.
+    if not found or not found.origin:
+        sys.exit(import_module("dts_start.repair").missing_client_message(OURS))
 
 
 def search_here_last() -> None:
