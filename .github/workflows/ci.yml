@@ -65,3 +65,13 @@ jobs:
       PART: ${{ matrix.part }}
       JOB: ${{ github.event_name == 'schedule' && 'exhaustive' || 'long' }}
     steps: *steps
+
+  newest:
+    if: github.event_name == 'schedule'
+    needs: static
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container: *debian
+    env:
+      JOB: newest
+    steps: *steps
