@@ -13,7 +13,7 @@ from typing import NamedTuple
 from common.text.error_line import SEARCHED, error_line, quoted_lines
 
 _TRUNCATION_MARKER = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
-"""Older versions wrote an ellipsis, whose bytes depend on the encoding."""
+"""Stored logs can also have the mark with an ellipsis in place of the three dots."""
 MARK_WITHIN = 80
 """How many bytes to search for a mark. It begins at most 16 bytes before the middle of the limit."""
 EXCERPT_HEAD = 1024

@@ -39,7 +39,7 @@ class LogPage:
     raw: bytes | None = None
     """The original bytes, if they differ from `text` encoded as UTF-8."""
     complete: bool | None = None
-    """Whether the attempt has ended and this is the last part; None if the server did not say."""
+    """Whether the attempt has ended and this is the last part; None if the API knows no such attempt."""
     lost: int = 0
     """In the last part: how many bytes were not kept, because the output exceeded its limit."""
     encoding: str = ""
@@ -48,7 +48,7 @@ class LogPage:
     """Set at the end of a running attempt's full head, and in its live tail: the position after its newest byte.
 
     Continue with `read_tail(task_id, attempt, next_offset)`, and use that until a page is `complete`; it also works
-    after the attempt has ended. For only the newest N bytes, begin at `tail - N`. With an older agent, which sends no
+    after the attempt has ended. For only the newest N bytes, begin at `tail - N`. With an agent that sends no
     live tail, this stays the length of the head.
     """
 
@@ -111,7 +111,7 @@ class ChangeResult:
         return cls(answer, fields, created, effective=effective)
 
     def sent_document(self) -> dict[str, Any] | None:
-        """Return the document with `effective` in it, where older processes tolerate that field."""
+        """Return the document with `effective` in it, as the API sends it."""
         if self.document and self.effective:
             return self.document | {"effective": self.effective}
         return self.document

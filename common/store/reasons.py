@@ -1,7 +1,7 @@
 """Stores and reads the ids of the reasons in the histories of tasks and schedules (common.text.phrases).
 
-An entry has `[id, *values]` beside the English text, so that the reason can be translated. Entries of version 0.2.0
-have no ids. The parked tasks of one wait queue share a reason.
+An entry has `[id, *values]` beside the English text, so that the reason can be translated. A stored entry can
+lack them. The parked tasks of one wait queue share a reason.
 """
 
 import json

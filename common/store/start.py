@@ -31,7 +31,7 @@ MAX_BYTES_PER_DEPENDENCY = 65_536
 MAX_DEPENDENCY_BYTES_PER_TASK = 1_048_576
 """How many bytes of output `Task.needed` has from all dependencies together.
 
-Agents of version 0.2.0 write this output to $TASK_NEEDS. Newer agents read the whole output.
+For $TASK_NEEDS, an agent reads the whole output if this one is shortened.
 """
 MAX_DEPENDENCY_BYTES_PER_CALL = 64 * 1_048_576
 """How many bytes of output from dependencies are added, in total, to the tasks that one call starts."""
@@ -199,8 +199,7 @@ class StartOperations(ReportOperations):
         for fields in hashes:
             still_has_placeholders = fields.get(store_hooks.SHARED)
             if still_has_placeholders:
-                # The values are gone, so the task must not run. Agents of every version fail a task whose `kwargs` are
-                # not valid JSON.
+                # The values are gone, so the task must not run. An agent fails a task whose `kwargs` are not JSON.
                 fields["kwargs"] = "gone from the store; retry the workflow"
 
     def mark_running(self, attempts: Sequence[tuple[Task | Attempt, float]], actor: str) -> list[Answer]:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from common.contracts import Candidate
 from common.domain.task import Task
-from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, OwnMachine, guest_limit
+from common.features.stage5.teams.projects import Ownership, OwnMachine, guest_limit
 from common.features.stage5.trust import ROLLOUT
 from common.features.upgrades.agents import fields_used
 from common.features.upgrades.versions import SANDBOX, SUBMITS
@@ -21,7 +21,6 @@ MAX_HEAPS_PER_VIEW = 4
 
 Requirements = tuple[str, tuple[tuple[str, str], ...], frozenset[str], str, str]
 """The requirements of a task: its type, labels, features that not all agents support, user, and project."""
-_DEFAULT_REQUIREMENTS: Requirements = ("", (), frozenset(), "", DEFAULT_PROJECT)
 MAX_EXTRA_HEAP_ENTRIES = 64
 """How many outdated entries are kept before the heap is cleaned up, even with few candidates."""
 
@@ -224,7 +223,7 @@ class CandidateView:
     def __init__(self, asked: Requirements, members: Mapping[str, Candidate]) -> None:
         """List those of the agents `members` that can run tasks with the requirements `asked`."""
         self._requirements = asked
-        *_, project = _fill_in_defaults(asked)
+        *_, project = asked
         self._project = project
         self._heaps: dict[Callable[[Candidate], Any], LazyHeap] = {}
         """The available agents as a heap, for each sort key by which a strategy has asked for the best one."""
@@ -330,9 +329,8 @@ def fits_if_accepted(candidate: Candidate, ownership: Ownership, asked: Requirem
     return fits(replace(candidate, ownership=with_offers_accepted), asked)
 
 
-def fits(candidate: Candidate, asked: Requirements) -> bool:
+def fits(candidate: Candidate, requirements: Requirements) -> bool:
     """Return whether the agent may run tasks with these requirements, even if it is full now."""
-    requirements = _fill_in_defaults(asked)
     type_, labels, features, user, project = requirements
     if user and user not in candidate.users:
         return False
@@ -360,12 +358,6 @@ def _may_borrow(candidate: Candidate, requirements: Requirements) -> bool:
         return False
     waits_for_own_machine = bool(awaited_machine(candidate, requirements))
     return not waits_for_own_machine
-
-
-def _fill_in_defaults(requirements: tuple[Any, ...]) -> Requirements:
-    """Return the requirements with all five parts. Code written for older versions leaves out the last ones."""
-    missing_parts: tuple[Any, ...] = _DEFAULT_REQUIREMENTS[len(requirements) :]
-    return tuple(requirements) + missing_parts
 
 
 def awaited_machine(lent: Candidate, asked: Requirements) -> str:

@@ -1,6 +1,6 @@
 """Messages with an id and values beside their English text, so that the console can show them in other languages.
 
-Redis and RPC answers have the English text in its usual field, and the ids in a field that older versions ignore.
+Redis and RPC answers have the English text in its usual field, and the ids in a separate one.
 The translations are in stage5_ops/console/words/messages/.
 """
 

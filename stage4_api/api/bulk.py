@@ -214,9 +214,9 @@ def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
 def _refuse_if_args_are_unused(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
     """Return the server's refusal if the task has `args` that its command ignores. Otherwise return the item.
 
-    The task-manager refuses a whole batch because of one such task, unless that task is stored already (older versions
-    accepted it). Only the task-manager knows which case it is, so the task is first submitted alone. That never creates
-    a task: it is either refused, or recognized as a repeat.
+    The task-manager refuses a whole batch because of one such task, unless that task is stored already. Only the
+    task-manager knows which case it is, so the task is first submitted alone. That never creates a task: it is either
+    refused, or recognized as a repeat.
     """
     if isinstance(item, Submission) and why_args_are_refused(item):
         try:

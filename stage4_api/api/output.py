@@ -87,11 +87,6 @@ def _read_part(context: Context, request: Request, read: Read) -> Reply:
 
 def _page_document(task_id: str, attempt: int, page: LogPage, progress: Progress) -> dict[str, Any]:
     """Return the JSON for one page of an attempt's output. Its field `complete` says that no more output will come."""
-    complete = page.complete
-    if complete is None:
-        # Older task-managers don't report this. Then an empty page of an ended attempt counts as the end.
-        is_page_empty = page.next_offset == page.offset
-        complete = _has_ended(attempt, progress) and is_page_empty
     document: dict[str, Any] = {
         "taskId": task_id,
         "attempt": attempt,
@@ -99,7 +94,7 @@ def _page_document(task_id: str, attempt: int, page: LogPage, progress: Progress
         "base64": None,
         "offset": page.offset,
         "nextOffset": page.next_offset,
-        "complete": complete,
+        "complete": page.complete,
         "lostBytes": page.lost,
     }
     if page.raw is not None:
@@ -382,8 +377,7 @@ class _Stream:
             service = self._context.service
             read = service.read_tail if read_from.in_tail else service.read_log
             page = read(self._task_id, read_from.attempt, read_from.offset, PIECE).read_as(self._encoding)
-            # None comes from older task-managers, which don't report it. Then the stream doesn't wait for more.
-            self._is_output_complete = page.complete is not False
+            self._is_output_complete = bool(page.complete)
             # At the end of a full head, `read_log` has nothing more while the attempt runs. A client that wants the
             # live tail continues there.
             is_head_exhausted = page.tail is not None

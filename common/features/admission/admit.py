@@ -47,7 +47,7 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
     """Like `admit`, for tasks that somebody submits outside a workflow, schedule or job."""
     for task in tasks:
-        # An older version may have accepted the request that this one repeats.
+        # The store can have such a task from before this rule. Repeating its request must still be safe.
         if (why := why_args_are_refused(task)) and not store.has_id_of(task):
             raise InvalidTask(why)
     admit(store, tasks)

@@ -1,7 +1,7 @@
 """Reads and writes schedules as JSON and YAML files."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from common.domain.errors import InvalidSchedule, InvalidTask
@@ -10,7 +10,7 @@ from common.features.notifications.headers import hide_headers
 from common.features.schedules.schedule import Schedule, check_id
 from common.text.decoding import trimmed
 from common.text.syntax.values import line_of, to_plain, without_keys
-from common.text.yaml_files import parse_typed_documents, yaml_text
+from common.text.yaml_files import parse_typed_documents
 
 RESPONSE_FIELDS = frozenset(
     (
@@ -44,12 +44,6 @@ def parse_schedules(
             f"{name} contains {', '.join(sorted(twice))} more than once; give each schedule its own id"
         )
     return found
-
-
-def schedules_to_yaml(schedules: Iterable[tuple[str, Schedule]]) -> str:
-    """Return the schedules as YAML, which `parse_schedules` can read."""
-    documents = [{"scheduleId": schedule_id, **schedule.document()} for schedule_id, schedule in schedules]
-    return yaml_text(documents)
 
 
 def same_as(schedule: Schedule, document: Mapping[str, Any]) -> bool:

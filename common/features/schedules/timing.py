@@ -185,7 +185,7 @@ def parse_interval(text: str) -> int:
 
 
 def stored_span(text: str) -> str:
-    """Return a duration with one unit, as all versions read it: 1h30m becomes 90m. Raises ValueError."""
+    """Return a duration with one unit, as it is stored: 1h30m becomes 90m. Raises ValueError."""
     if re.fullmatch(_ONE_UNIT, text):
         return text
     seconds = parse_interval(text)

@@ -48,7 +48,7 @@ def encode_warnings(records: Iterable[Mapping[str, Any]]) -> str:
 
 
 def encode_repeats(repeats: Sequence[Repeat]) -> str:
-    """Return the lines for the work that a run repeats. Older processes can show only their `message`."""
+    """Return the lines for the work that a run repeats."""
     first = repeats[:MOST_WARNINGS]
     return encode_warnings({"kind": REPEATS, "repeat": repeat, "message": repeat_text(repeat)} for repeat in first)
 

@@ -38,7 +38,6 @@ def rollback_fields(steps: Steps, name: str) -> list[str]:
     if value_needs := _value_needs(step):
         fields += ["valueNeeds", compact_json(value_needs)]
     if doubt := _find_doubt(steps, name, _has_on_each):
-        # Older processes can show only the `message`.
         record = {"kind": UNCLEAR_ROLLBACK, "step": name, "message": "a rollback ran although no rollout had begun"}
         fields += ["ifUnclear", encode_warnings([record | doubt._asdict()])]
     return fields

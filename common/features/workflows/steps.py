@@ -1,6 +1,6 @@
 """Groups the tasks of a workflow into the steps that people wrote, for commands, console and messages.
 
-It works on the JSON of a workflow, so it also serves the answers of older servers. It loads neither pydantic nor redis.
+It works on the JSON of a workflow, so clients can use it too. It loads neither pydantic nor redis.
 """
 
 from collections import Counter

@@ -41,10 +41,6 @@ class ThreadPool:
             except RuntimeError as error:
                 self._on_start_failure(attempt, error)
 
-    def has_queued_attempts(self) -> bool:
-        """Return whether a submitted attempt still waits for an idle thread to wake up."""
-        return bool(self._queue)
-
     def close(self) -> None:
         """End the threads. A busy thread finishes its attempt first."""
         with self._lock:

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.features.schedules.files import parse_schedules, schedules_to_yaml
+from common.features.schedules.files import parse_schedules
 
 ONE = """
 scheduleId: nightly
@@ -22,7 +22,6 @@ def test_yaml_is_read_without_surprises() -> None:
     assert schedule.excepted == ["2027-12-24"]
     assert schedule.start == "2027-01-01T00:00:00.000Z"
     assert schedule.task.env == {"AT": "10:30", "MODE": "on"}
-    assert parse_schedules(schedules_to_yaml([(name, schedule)]), "b.yaml") == [(name, schedule)]
 
 
 @pytest.mark.parametrize(

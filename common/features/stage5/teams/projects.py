@@ -67,7 +67,7 @@ def without_project_prefix(stored: str) -> str:
 
 
 class InProject(TypedDict):
-    """A definition of `default` lacks the field, because older clients read it back and refuse unknown fields."""
+    """A definition in the project `default` lacks the field."""
 
     project: NotRequired[str]
 
