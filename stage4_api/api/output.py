@@ -82,10 +82,10 @@ def _read_part(context: Context, request: Request, read: Read) -> Reply:
         headers["Preference-Applied"] = f"wait={seconds}"
     attempt = _choose_attempt(progress, wanted.attempt)
     page = read(task_id, attempt, wanted.offset, wanted.limit).read_as(wanted.encoding)
-    return Reply(_page_document(task_id, attempt, page, progress), headers=headers)
+    return Reply(_page_document(task_id, attempt, page), headers=headers)
 
 
-def _page_document(task_id: str, attempt: int, page: LogPage, progress: Progress) -> dict[str, Any]:
+def _page_document(task_id: str, attempt: int, page: LogPage) -> dict[str, Any]:
     """Return the JSON for one page of an attempt's output. Its field `complete` says that no more output will come."""
     document: dict[str, Any] = {
         "taskId": task_id,

@@ -1,6 +1,6 @@
 """The one list of checks for valid tasks. Workflows, schedules and jobs add theirs in their `mistakes.py`.
 
-Every entry point shows these mistakes as warnings. Working programs may send such input, so `admit` refuses very little.
+Every entry point shows these mistakes as warnings. Programs may rely on such input, so `admit` refuses very little.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Reads how the last runs of schedules ended, and which tasks failed recently."""
+"""Reads how the last runs of schedules ended."""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
@@ -6,20 +6,15 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from common.domain.ids import task_id_of
-from common.domain.query import Query
 from common.domain.status import Status
-from common.features.schedules.runs import TAG
 from common.features.stage5.jobs.approval_reports import has_open_request
 from common.features.stage5.run_warnings import Warnings, decode_warnings, task_warnings
-from common.features.stage5.teams.indexes import Projects
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.store import WorkflowOperations
 from common.transports.redis.client import redis_errors
 
 DEPTHS = (3, 50, 1000)
 """How many entries of a schedule's history to read. If they lack the last result, the next larger number is read."""
-FAILURES = 5000
-"""The most failed tasks to read."""
 _OF_A_TASK = ("status", "finishedAt", "reason", "exitCode", "warnings", "approval")
 _OF_A_MEMBER = ("status", "startedAt", "cause", "finishedAt")
 
@@ -48,15 +43,6 @@ class LastResult(NamedTuple):
 
     entry: dict[str, Any]
     state: RunState
-
-
-class FailureGroup(NamedTuple):
-    """The failed tasks with one name and schedule."""
-
-    name: str
-    schedule_id: str | None
-    task_ids: list[str]
-    """The ids of the tasks, newest first."""
 
 
 class ResultReader(WorkflowOperations):
@@ -91,20 +77,6 @@ class ResultReader(WorkflowOperations):
         tasks = self._hash_parts(map(self.keys.task, ids), *_OF_A_TASK)
         states = {run_id: decode_run_state(fields) for run_id, fields in zip(ids, tasks, strict=True)}
         return states | self._workflow_states([run_id for run_id in ids if run_id and states[run_id].status is None])
-
-    def failures(self, since: float, projects: Projects = None) -> tuple[list[FailureGroup], int]:
-        """Return the tasks that failed after `since` in groups, and the total number of these tasks.
-
-        `since` is in seconds since 1970. The group with the newest failure comes first. Only the newest FAILURES tasks
-        are grouped.
-        """
-        query = self.scoped(Query((Status.FAILED,), since=int(since * 1000) / 1000), projects)
-        ids = self._finder.find(query, FAILURES).task_ids
-        total = len(ids) if len(ids) < FAILURES else self._finder.count(query)[0]
-        groups: dict[tuple[str, str | None], list[str]] = {}
-        for task_id, (name, tags) in zip(ids, self._fields_of(map(self.keys.task, ids), "name", "tags"), strict=True):
-            groups.setdefault((name or task_id, _schedule_in(tags)), []).append(task_id)
-        return [FailureGroup(*key, task_ids) for key, task_ids in groups.items()], total
 
     def _workflow_states(self, ids: Sequence[str]) -> dict[str, RunState]:
         listed = dict(zip(ids, self._hash_parts(map(self.keys.workflow, ids), "tasks", "warnings"), strict=True))
@@ -187,10 +159,3 @@ def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, st
     warnings = workflow_warnings(own.get("warnings"), of_tasks)
     finished, waits = max(task.finished_at for task in tasks), any(map(has_open_request, hashes))
     return RunState(workflow_status(tasks), finished, warnings=warnings, waits_for_approval=waits)
-
-
-def _schedule_in(tags: str | None) -> str | None:
-    try:
-        return dict(json.loads(tags or "{}")).get(TAG)
-    except (ValueError, TypeError):
-        return None

@@ -12,7 +12,7 @@ from common.domain.result import Reason
 from common.domain.status import Status
 from common.domain.task import Task
 from common.features.queries.documents import task_document
-from common.features.schedules.results import FAILURES, RunState
+from common.features.schedules.results import RunState
 from common.features.schedules.runs import TAG
 from common.features.stage5.teams.indexes import Projects, with_scope
 from common.features.stage5.teams.names import Names
@@ -30,6 +30,9 @@ from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 from stage5_ops.history.runs.store import read_json
+
+FAILURES = 5000
+"""The most tasks of one status to read."""
 
 
 class Owner(NamedTuple):

@@ -7,7 +7,6 @@ from redis.client import Pipeline
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Reason, Result, failure, success
-from common.domain.task import Submission
 from common.features.schedules.schedule import Schedule
 from common.store.assign import Assignment
 from common.store.leases import Leases
@@ -134,21 +133,3 @@ def test_more_schedules_need_no_more_requests(harness: ScheduleHarness, monkeypa
         return len(sent)
 
     assert requests_after_adding(range(2), "01:00") == requests_after_adding(range(2, 30), "02:00") > 0
-
-
-def test_a_job_that_fails_often_does_not_hide_the_others(harness: ScheduleHarness) -> None:
-    harness.service.submit_all([Submission.of(task_id="old", content="false")], "tester")
-    end(harness, "old", FULL)
-    harness.put()
-    harness.all_due("01:00")
-    end(harness, "job.20270301T010000Z", FULL)
-    for minute in range(10, 20):
-        harness.at(f"01:{minute}")
-        harness.service.submit_all([Submission.of(task_id=f"poll-{minute}", name="poll", content="false")], "tester")
-        end(harness, f"poll-{minute}", FULL)
-    found = harness.service.recent_failures(3600, 5)
-    assert found["total"] == 11
-    assert [(one["taskId"], one["scheduleId"], one["count"]) for one in found["jobs"]] == [
-        ("poll-19", None, 10),
-        ("job.20270301T010000Z", "job", 1),
-    ]

@@ -1,15 +1,12 @@
 """Counts tasks and recent failures across Redis and the archive."""
 
-from contextlib import suppress
 from dataclasses import replace
 
 from common.domain.query import Query
 from common.domain.status import Status
 from common.features.queries.search import COUNTED
-from common.features.schedules.results import FAILURES, FailureGroup
-from common.features.schedules.runs import TAG
-from common.features.stage5.teams.indexes import Projects, scope_of, with_scope
-from stage5_ops.history.archive.reading.lists import TaskLists, archived_part
+from common.features.stage5.teams.indexes import scope_of, with_scope
+from stage5_ops.history.archive.reading.lists import archived_part
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable
 from stage5_ops.history.archive.store.live import LiveStore
 from stage5_ops.history.archive.store.progress import ProgressStore
@@ -21,8 +18,9 @@ TRIES = 3
 class TaskCounts:
     """None of these methods fails while the archive is unavailable."""
 
-    def __init__(self, live: LiveStore, source: ArchiveSource, lists: TaskLists) -> None:
-        self._live, self._source, self._lists = live, source, lists
+    def __init__(self, live: LiveStore, source: ArchiveSource) -> None:
+        self._live = live
+        self._source = source
         self._progress = ProgressStore(live.redis, live.keys)
 
     def count(self, query: Query) -> tuple[int, bool]:
@@ -51,16 +49,3 @@ class TaskCounts:
         if len(staying) > COUNTED:
             return max(live, archived), False
         return live + archived, exact and all_counted
-
-    def failures(self, since: float, projects: Projects) -> tuple[list[FailureGroup], int]:
-        found = self._live.failures(since, projects)
-        query = self._live.scoped(Query((Status.FAILED,), since=int(since * 1000) / 1000), projects)
-        if archived_part(query, self._source.border()):
-            with suppress(ArchiveUnavailable):
-                groups: dict[tuple[str, str | None], list[str]] = {}
-                for task in self._lists.find(query, FAILURES).tasks:
-                    groups.setdefault((task.spec.name or task.task_id, task.spec.tags.get(TAG)), []).append(
-                        task.task_id
-                    )
-                return [FailureGroup(*key, task_ids) for key, task_ids in groups.items()], self.count(query)[0]
-        return found

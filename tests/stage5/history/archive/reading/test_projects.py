@@ -144,9 +144,9 @@ def check_lists(teams: Teams, *projects: str) -> None:
 
     assert sorted(pages(workflows, *projects)) == sorted(f"{name}-flow{at}" for name in projects for at in range(2))
     assert sorted(pages(search, *projects)) == sorted(listed(service, FAILED))
-    day, recent = service.runs_of_day(1), service.recent_failures(3600, 50)
-    assert day["failedRuns"] == recent["total"] == teams.store.failed_lately(projects=projects) == failed
-    assert all(failure["taskId"].startswith(projects) for failure in (*day["failures"], *recent["jobs"]))
+    day = service.runs_of_day(1)
+    assert day["failedRuns"] == teams.store.failed_lately(projects=projects) == failed
+    assert all(failure["taskId"].startswith(projects) for failure in day["failures"])
 
 
 def test_each_team_lists_and_counts_its_own_runs(redis: Redis) -> None:
@@ -250,7 +250,6 @@ def test_an_id_that_another_team_uses_again_shows_nothing_of_theirs(redis: Redis
     for _ in teams.places():
         billing = teams.of("billing")
         assert [task.project for task in billing.find(FAILED, 5).tasks] == ["billing"]
-        assert not billing.recent_failures(3600, 5)["jobs"]
         assert not billing.runs_of_day(1)["failures"]
         assert not billing.search_output("disk", Query(), 5).matches
 

@@ -100,7 +100,6 @@ class Reader:
             "counted": [service.count(query) for query in queries],
             "tails": [service.read_log(task, 1, *tail) for task in WITH_OUTPUT for tail in TAILS],
             "progress": service.progress([*self._tasks, "unknown"]),
-            "failures": service.recent_failures(3600, 20),
             "overview": (overview["counts"], overview["failed"]),
             "failing": service.find_schedules("", True, 10, ""),
         }
