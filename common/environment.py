@@ -1,4 +1,7 @@
-"""Reads DTS_* variables: their values, the files that DTS_*_FILE name, and names that are not settings."""
+"""Reads DTS_* variables: their values, the files that DTS_*_FILE name, and names that are not settings.
+
+It is not in common.settings, because commands and agents use it without loading pydantic.
+"""
 
 import os
 import re

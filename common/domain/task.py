@@ -18,25 +18,15 @@ from common.domain.parsing.validation import in_step, similar_fields, spelling_a
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task_fields import (
-    MAX_ARGUMENTS,
-    MAX_CHARACTER_BYTES,
-    MAX_TIMEOUT,
-    TOO_LARGE_HINT,
     BadItem,
     BaseFields,
     in_field,
 )
-from common.domain.task_limits import CALL, LARGEST_OUTPUT, MAX_CONTENT, OUTPUT_LIMIT, UNPLACEABLE
+from common.domain.task_limits import MAX_CONTENT, OUTPUT_LIMIT
 from common.features.task_hooks import DECLARED, AllFields, JobRun, RequestFields, Stage5State
 from common.text.decoding import json_document
 from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_client.checkpoints import TaskProgress
-
-__all__ = [
-    "CALL", "LARGEST_OUTPUT", "MAX_ARGUMENTS", "MAX_CHARACTER_BYTES", "MAX_CONTENT", "MAX_ERROR_LENGTH", "MAX_NEEDS",
-    "MAX_TIMEOUT", "OUTPUT_LIMIT", "TOO_LARGE_HINT", "UNPLACEABLE", "DependencyResult", "Submission", "Task",
-    "TaskSpec",
-]  # fmt: skip
 
 MAX_ERROR_LENGTH = 200
 """The longest error message, in characters. Invalid values can be very long, and errors go into logs."""

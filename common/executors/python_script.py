@@ -19,7 +19,6 @@ from common.executors.task_files import (
     import_roots,
     with_python_path,
 )
-from common.executors.task_files import VIRTUAL_ENV as VIRTUAL_ENV  # noqa: PLC0414
 from common.executors.warm.scripts import OPTIONS, ScriptRunner
 from common.text.decoding import interpreter_of, normalize_script, python_bytes
 

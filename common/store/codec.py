@@ -13,7 +13,8 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_complete
 from common.domain.result import Reason, Result
 from common.domain.status import FINAL, STATUSES, Status
-from common.domain.task import DEFAULTS, OUTPUT_LIMIT, Submission, Task, TaskSpec
+from common.domain.task import DEFAULTS, Submission, Task, TaskSpec
+from common.domain.task_limits import OUTPUT_LIMIT
 from common.domain.tracing import caller, remember_trace, trace_id_of
 from common.features import store_hooks
 from common.store.dependencies import (

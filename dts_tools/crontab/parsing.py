@@ -9,9 +9,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from common.domain.errors import InvalidSchedule
-from common.domain.task import MAX_TIMEOUT
+from common.domain.task_fields import MAX_TIMEOUT
 from common.features.admission.shell_mistakes import unexpanded
-from common.features.schedules.cron_syntax import DAYS, FIVE, normalize_cron
+from common.features.schedules.cron_fields import DAYS
+from common.features.schedules.cron_syntax import FIVE, normalize_cron
 from common.features.schedules.day_fields import without_list_advice
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule, check_id

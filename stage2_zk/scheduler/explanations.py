@@ -19,7 +19,8 @@ from typing import Any
 from pydantic_core import to_json
 
 from common.contracts import Candidate
-from common.domain.task import UNPLACEABLE, Task
+from common.domain.task import Task
+from common.domain.task_limits import UNPLACEABLE
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.advice import no_machine, open_offer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT

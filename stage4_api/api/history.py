@@ -2,9 +2,8 @@
 
 from collections.abc import Sequence
 
-from common.features.operations.declarations import role_of
+from common.features.operations.declarations import Document, role_of
 from common.features.queries.answers import HistoryEntry
-from common.features.schedules.operations import Document
 from common.service.store_service import StoreService
 from stage4_api.api import models
 from stage4_api.api.operation_routes import route_for

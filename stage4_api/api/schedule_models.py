@@ -7,7 +7,8 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.parsing.field_types import Instant
 from common.domain.parsing.names import TaskId
 from common.domain.status import Status
-from common.features.schedules.schedule import Schedule, ScheduleId, Timetable
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import ScheduleId, Timetable
 from common.features.workflows.workflow import WorkflowId
 from dts_client.apply_types import Effective
 from stage4_api.api.answer_models import fields_from

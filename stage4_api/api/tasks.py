@@ -13,7 +13,8 @@ from typing import Any
 
 from common.domain.errors import InvalidTask, Unanswered
 from common.domain.status import Answer, Status
-from common.domain.task import MAX_CONTENT, Submission
+from common.domain.task import Submission
+from common.domain.task_limits import MAX_CONTENT
 from common.features.admission.checks import as_warnings, mistakes_of_task
 from common.features.queries.answers import TaskChange, TaskDocument
 from common.features.queries.documents import task_document

@@ -17,8 +17,9 @@ from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.jobs.origin import Origin
 from common.features.upgrades.versions import STEPS
 from common.features.workflows import stage5
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import check_receivers, check_secrets, why_outdated

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from common.domain.errors import InvalidWorkflow
 from common.domain.task import Submission
 from common.features.admission.work import Way, Work
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from datetime import datetime
 
-from common.features.schedules.schedule import load_zone
+from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import format_time
 from stage4_api.api.problems import BAD_QUERY, Problem
 

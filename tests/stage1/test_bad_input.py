@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from common.domain.task import MAX_ARGUMENTS
+from common.domain.task_fields import MAX_ARGUMENTS
 from dts_tools.lab.until import until
 from tests.support.queue_client import QueueClient
 

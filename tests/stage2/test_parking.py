@@ -3,7 +3,7 @@
 import pytest
 
 from common.domain.status import Answer
-from common.domain.task import UNPLACEABLE
+from common.domain.task_limits import UNPLACEABLE
 from common.features.queries.overview import AGENT_LABEL
 from common.store.assign import Deferral, WakeRequest
 from dts_tools.doctor.rules import PARKED

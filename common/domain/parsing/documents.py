@@ -13,10 +13,7 @@ from common.domain.errors import BadText, Rejected
 from common.domain.parsing.coercion import coerce, first_valid, parse_json
 from common.domain.parsing.names import ONLY_JOBS, WORKFLOW_FIELDS, error_message
 from common.domain.parsing.validation import (
-    DOCUMENT_CONFIG,
     OF_GROUPS,
-    BadField,
-    checking,
     in_step,
     similar_fields,
     spelling_among,
@@ -25,8 +22,6 @@ from common.text.decoding import json_document
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from dts_client.field_names import step_switch
-
-__all__ = ["DOCUMENT_CONFIG", "BadField", "DocumentReader", "checking", "similar_fields"]
 
 T = TypeVar("T")
 M = TypeVar("M", bound=BaseModel)

@@ -15,7 +15,7 @@ import stat
 import sys
 import time
 
-from .protocol import SAFE as SAFE  # noqa: PLC0414
+from .protocol import SAFE
 from .values import brief
 
 TYPE_CHECKING = False

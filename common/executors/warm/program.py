@@ -31,7 +31,7 @@ import time
 
 from .call_logging import info_logging
 from .loading import VARIABLES, Imports, import_in_call, reset_state
-from .protocol import ROOM as ROOM  # noqa: PLC0414
+from .protocol import ROOM
 from .running import run_call, run_script
 from .values import to_json
 

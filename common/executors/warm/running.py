@@ -14,7 +14,7 @@ from importlib.machinery import SourceFileLoader
 from .call_logging import info_logging
 from .ending import code_of, end_call, end_script, print_error
 from .loading import safe_modules_in_use
-from .protocol import NOT_REPORTED as NOT_REPORTED  # noqa: PLC0414
+from .protocol import NOT_REPORTED
 from .stopping import stop_handler
 from .values import Refused, arguments, brief, raised, returned, to_json
 

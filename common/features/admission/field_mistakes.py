@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 
-from common.domain.task import CALL, Submission, TaskSpec
-from common.domain.task_limits import DEFAULT_TIMEOUT
+from common.domain.task import Submission, TaskSpec
+from common.domain.task_limits import CALL, DEFAULT_TIMEOUT
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.features.admission.time_mistakes import timeout_for
 from common.features.admission.variables import RESERVED

@@ -6,7 +6,8 @@ Messages never quote a command or a variable's value, because it may contain a p
 import re
 from collections.abc import Iterator
 
-from common.domain.task import CALL, TaskSpec
+from common.domain.task import TaskSpec
+from common.domain.task_limits import CALL
 from common.features.admission.list_mistakes import as_script, list_mistakes
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.text.patterns import lazy_pattern

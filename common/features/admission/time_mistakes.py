@@ -5,7 +5,8 @@ import shlex
 from collections.abc import Iterator
 
 from common.clock import SystemClock
-from common.domain.task import MAX_TIMEOUT, TaskSpec
+from common.domain.task import TaskSpec
+from common.domain.task_fields import MAX_TIMEOUT
 from common.domain.task_limits import DEFAULT_TIMEOUT, LONGEST_BACKOFF
 from common.features.admission.mistake import Mistake, Path, unless_ignored
 from common.text.durations import duration_text

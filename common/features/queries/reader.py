@@ -23,8 +23,6 @@ from common.store.base import decode_valid_tasks
 from common.store.keys import Keys
 from common.transports.redis.client import redis_errors
 
-__all__ = ["LogPage", "Page", "Progress", "TaskReader", "decode_valid_tasks"]
-
 
 class Progress(NamedTuple):
     """The fields of a task that show whether it has changed. What a task reports itself is a TaskProgress."""

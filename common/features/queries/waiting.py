@@ -8,7 +8,8 @@ from typing import Any, NamedTuple
 from redis import Redis
 
 from common.domain.status import Status
-from common.domain.task import UNPLACEABLE, Task
+from common.domain.task import Task
+from common.domain.task_limits import UNPLACEABLE
 from common.features.queries.agents import AgentReader
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.rate_waits import next_start, rate_of_line, rate_reasons

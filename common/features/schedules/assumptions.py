@@ -14,8 +14,9 @@ from common.domain.task_limits import DEFAULT_TIMEOUT
 from common.features.admission.mistake import Mistake, Path
 from common.features.admission.time_mistakes import timeout_for
 from common.features.schedules.cron_syntax import normalize_cron
-from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.summary import timeouts_of
+from common.features.schedules.timetable import Timetable
 from common.features.stage5.fields import shortest
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.workflow import Workflow

@@ -3,14 +3,9 @@
 import re
 from collections.abc import Iterator
 
-from common.features.schedules.cron_fields import DAYS, FIELDS, MONTHS, CronField, normalize_fields, unsupported_day
+from common.features.schedules.cron_fields import FIELDS, normalize_fields, unsupported_day
 from common.features.schedules.quartz import SECOND, five_fields, from_quartz
 from common.text.phrases import Phrase, in_sequence, phrase
-
-__all__ = [
-    "DAYS", "FIELDS", "FIVE", "LONGEST", "MACROS", "MONTHS", "CronField", "dialect_warning", "normalize_cron",
-    "split_zone",
-]  # fmt: skip
 
 LONGEST = 1000
 """The longest expression, in characters."""

@@ -15,7 +15,8 @@ from common.features.schedules.cron import DAY
 from common.features.schedules.cron_syntax import dialect_warning
 from common.features.schedules.day_fields import either_day_warning
 from common.features.schedules.runs import SCHEDULED_AT, TAG
-from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import files_of, task_mistakes, unused_files

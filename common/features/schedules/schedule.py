@@ -8,46 +8,21 @@ from typing import Any, Self
 from pydantic import Field, field_validator, model_validator
 
 from common.domain.errors import InvalidSchedule
-from common.domain.parsing.documents import checking
+from common.domain.parsing.validation import checking
 from common.domain.task import TaskSpec
 from common.features.notifications.receivers import NotifyField
 from common.features.schedules.timetable import (
     ID,
-    LARGEST,
-    MOST_EXCEPTIONS,
-    MOST_EXPRESSIONS,
     NOT_IN_TASKS,
     READER,
-    Days,
-    ScheduleId,
-    Span,
     Timetable,
-    load_zone,
-    to_utc,
 )
-from common.features.schedules.timing import LAST_DAY
 from common.features.stage5.fields import LATE_AFTER, JobName, LateAfter, Params
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, check_projects
 from common.features.stage5.http_call import check_parameters
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import Phrase, phrase
-
-__all__ = [
-    "ID",
-    "LARGEST",
-    "LAST_DAY",
-    "MOST_EXCEPTIONS",
-    "MOST_EXPRESSIONS",
-    "Days",
-    "Schedule",
-    "ScheduleId",
-    "Span",
-    "Timetable",
-    "check_id",
-    "load_zone",
-    "to_utc",
-]
 
 
 class Schedule(Timetable):

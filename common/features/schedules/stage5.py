@@ -9,8 +9,9 @@ from redis import Redis
 from common.domain.task import Submission
 from common.features.schedules.decision import Decision, ScheduleState
 from common.features.schedules.runs import PendingRun
-from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import WorkingDays
 from common.features.stage5.trust import Trust
 from common.features.workflows.workflow import Workflow

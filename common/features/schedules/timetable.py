@@ -20,8 +20,9 @@ from pydantic import (
 )
 
 from common.domain.errors import InvalidSchedule
-from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.parsing.documents import DocumentReader
 from common.domain.parsing.field_types import Instant
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.domain.task import TaskSpec
 from common.features.schedules.cron import Cron, Zone
 from common.features.schedules.cron_syntax import split_zone

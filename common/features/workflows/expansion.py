@@ -7,12 +7,13 @@ from typing import Any
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.ids import task_id_of
-from common.domain.task import CALL, Submission
+from common.domain.task import Submission
+from common.domain.task_limits import CALL
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.trust import NOT_TRUSTED, TRUSTED, Trust, callers_trust
 from common.features.workflows.rollouts import turn_fields
-from common.features.workflows.step_spec import fields_with
-from common.features.workflows.workflow import STEP_FIELDS, Workflow, WorkflowTaskSpec, check_count
+from common.features.workflows.step_spec import STEP_FIELDS, WorkflowTaskSpec, fields_with
+from common.features.workflows.workflow import Workflow, check_count
 from common.text.phrases import phrase
 
 TAG = "workflow"

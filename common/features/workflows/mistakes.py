@@ -3,7 +3,8 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
-from common.domain.task import CALL, TaskSpec
+from common.domain.task import TaskSpec
+from common.domain.task_limits import CALL
 from common.features.admission.checks import mistakes_of_task
 from common.features.admission.field_mistakes import fastest_rates, label_mistakes, notify_mistakes, slower_rates
 from common.features.admission.mistake import Mistake, Path, unless_ignored
@@ -15,9 +16,10 @@ from common.features.workflows.clean_ups import early_clean_ups
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.rollbacks import Steps, unclear_rollbacks
 from common.features.workflows.step_graph import StepGraph
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.undo_order import AdvisedOrder, undone_by
 from common.features.workflows.unseen_failures import unseen_failures
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import parameter_in
 from common.text.syntax.ignores import Kind

@@ -2,11 +2,12 @@
 
 from collections.abc import Mapping
 
-from common.domain.task import CALL
+from common.domain.task_limits import CALL
 from common.features.stage5.flows.steps import FOR_EACH, JOB, REUSE, StepPlan
 from common.features.workflows.expansion import AgentSelection
 from common.features.workflows.rollbacks import rollback_fields
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from dts_client.list_params import is_element
 
 

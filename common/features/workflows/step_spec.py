@@ -7,8 +7,9 @@ from typing import Annotated, Any, Self
 from pydantic import ConfigDict, Field, ValidationInfo, field_validator, model_validator
 from pydantic.alias_generators import to_camel
 
-from common.domain.parsing.documents import BadField, checking
-from common.domain.task import CALL, CONTENT_OR_HTTP, MAX_NEEDS, TaskSpec
+from common.domain.parsing.validation import BadField, checking
+from common.domain.task import CONTENT_OR_HTTP, MAX_NEEDS, TaskSpec
+from common.domain.task_limits import CALL
 from common.features.stage5.fields import JobName
 from common.features.stage5.flows.references import ITEM, Condition, Reference, check_json, reference_in
 from common.features.stage5.flows.steps import JobOnEach, KeptRevision, ReusedRun

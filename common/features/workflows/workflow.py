@@ -11,8 +11,9 @@ from typing import Annotated, Any, ClassVar, Self
 from pydantic import Field, StringConstraints, field_validator, model_validator
 
 from common.domain.errors import InvalidWorkflow
-from common.domain.parsing.documents import DOCUMENT_CONFIG, BadField, DocumentReader, checking
+from common.domain.parsing.documents import DocumentReader
 from common.domain.parsing.names import ProjectId
+from common.domain.parsing.validation import DOCUMENT_CONFIG, BadField, checking
 from common.domain.task import MAX_NEEDS
 from common.features.notifications.receivers import NotifyField
 from common.features.stage5.fields import LATE_AFTER, LateAfter
@@ -20,13 +21,10 @@ from common.features.stage5.files import FILES_OF_TASKS, BundleId, check_project
 from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import PROJECT_FIELD, project_fields
-from common.features.workflows.step_spec import BESIDE_JOB, MAX_ITEMS, MAX_TASKS, STEP_FIELDS, WorkflowTaskSpec
+from common.features.workflows.step_spec import MAX_TASKS, WorkflowTaskSpec
 from common.features.workflows.value_types import check_use, returned_type
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import is_element
-
-__all__ = ["BESIDE_JOB", "ID", "LARGEST", "MAX_ITEMS", "MAX_TASKS", "NAME", "STEP_FIELDS"]
-__all__ += ["Workflow", "WorkflowId", "WorkflowTaskSpec", "check_count", "check_id"]
 
 LARGEST = 2_500_000
 """Bytes of a workflow."""

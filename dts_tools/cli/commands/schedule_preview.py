@@ -9,7 +9,7 @@ from common.domain.errors import InvalidSchedule
 from common.features.admission.checks import as_warnings
 from common.features.schedules.documents import preview_document
 from common.features.schedules.mistakes import mistakes_of_schedule
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import format_time
 from dts_tools.cli.views.schedule import print_warnings, skipped_days
 from dts_tools.output.console import on_terminal, print_note, print_table

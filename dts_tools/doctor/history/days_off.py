@@ -13,7 +13,7 @@ from typing import Any
 from redis import Redis
 
 from common.domain.errors import InvalidSchedule
-from common.features.schedules.schedule import load_zone
+from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import Timing
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds_or_zero

@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 from redis import Redis
 
 from common.domain.errors import InvalidSchedule
-from common.features.schedules.schedule import load_zone
 from common.features.schedules.stage5 import stored_calendars
 from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import Timing, parse_time
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.store.keys import Keys

@@ -6,8 +6,8 @@ from typing import Any, Self
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG
 from common.domain.parsing.names import LabelName, LabelValue, error_message
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.text.name_patterns import checked_patterns
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.documents import SecretFields

@@ -10,7 +10,8 @@ from pathlib import Path
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result
 from common.domain.status import Status
-from common.domain.task import CALL, Task
+from common.domain.task import Task
+from common.domain.task_limits import CALL
 from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
 from common.executors.needs import with_input_warnings

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from common.domain.errors import InvalidCalendar
 from common.features.operations.declarations import Document
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from stage5_ops.automation.apply.kinds import Key, Stored
 from stage5_ops.automation.apply.plan import Plan
 from stage5_ops.automation.apply.reader import Definition, FileError

@@ -7,8 +7,9 @@ from common.domain.errors import InvalidCalendar
 from common.features.operations.declarations import Document
 from common.features.schedules.assumptions import schedule_assumptions
 from common.features.schedules.documents import next_times
-from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import CalendarLookup
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import parse_time
 from dts_client.apply_types import Effective
 from stage5_ops.automation.apply.kinds import Key, Stored

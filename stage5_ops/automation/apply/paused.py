@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Iterator, Mapping
 
-from common.features.schedules.schedule import Schedule, to_utc
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import to_utc
 from stage5_ops.automation.apply.kinds import Key, Stored
 from stage5_ops.automation.apply.plan import Plan
 from stage5_ops.automation.apply.reader import Definition

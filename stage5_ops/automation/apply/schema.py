@@ -6,7 +6,7 @@ from typing import Any
 from pydantic.json_schema import models_json_schema
 
 from common.domain.parsing.coercion import EXTENSION, widen_schema
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from stage5_ops.automation.apply.kinds import KINDS, Kind
 
 Schema = dict[str, Any]

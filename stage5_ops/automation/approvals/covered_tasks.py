@@ -15,8 +15,8 @@ from common.features.stage5.files import nearest_files
 from common.features.stage5.http_call import call_text
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from stage5_ops.automation.approvals.answers import CoveredTask

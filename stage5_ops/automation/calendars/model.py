@@ -10,8 +10,9 @@ from typing import Annotated, Any, Literal, Self, get_args
 from pydantic import BaseModel, Field, StringConstraints, TypeAdapter, field_validator, model_validator
 
 from common.domain.errors import InvalidCalendar
-from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader
-from common.features.schedules.schedule import ID, Days
+from common.domain.parsing.documents import DocumentReader
+from common.domain.parsing.validation import DOCUMENT_CONFIG
+from common.features.schedules.timetable import ID, Days
 from common.text.phrases import phrase
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax

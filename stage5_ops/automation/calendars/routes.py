@@ -5,7 +5,7 @@ from typing_extensions import TypedDict
 
 from common.domain.rights import Role
 from common.domain.status import Answer
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for

@@ -10,8 +10,9 @@ from common.domain.errors import InvalidSchedule
 from common.features.operations.declarations import Document
 from common.features.queries.documents import Agents, placement_warning
 from common.features.queries.overview import AGENT_LABEL
-from common.features.schedules.schedule import ID, Schedule, Timetable
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.summary import command_of
+from common.features.schedules.timetable import ID, Timetable
 from common.text.passwords import hide_passwords
 from common.text.phrases import phrase
 from dts_tools.crontab.agents import for_agents

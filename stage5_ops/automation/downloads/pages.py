@@ -7,7 +7,7 @@ from flask import Response, request
 from common.domain.batches import batches
 from common.domain.errors import Unavailable
 from common.features.operations.declarations import role_of
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from stage5_ops.automation.apply.kinds import Stored
 from stage5_ops.automation.downloads.file import file_text
 from stage5_ops.automation.downloads.operations import StoreDownloads

@@ -8,9 +8,9 @@ from itertools import groupby, islice, takewhile
 
 from common.domain.errors import InvalidSchedule, Rejected
 from common.features.schedules.runs import PendingRun
-from common.features.schedules.schedule import Schedule, load_zone
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import stored_calendars, with_calendar
-from common.features.schedules.timetable import Timetable
+from common.features.schedules.timetable import Timetable, load_zone
 from common.features.schedules.timing import Timing, format_time, parse_time
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds

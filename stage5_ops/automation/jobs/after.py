@@ -4,7 +4,7 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, Field, field_validator
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG, checking
+from common.domain.parsing.validation import DOCUMENT_CONFIG, checking
 from common.features.stage5.fields import JobName
 from common.features.stage5.flows.references import Reference, reference_in
 

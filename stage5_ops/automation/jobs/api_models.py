@@ -6,7 +6,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.parsing.names import RequestId, TaskId
 from common.domain.status import Status
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from common.features.workflows.workflow import WorkflowId
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import RunWarning

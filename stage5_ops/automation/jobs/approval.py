@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, Field, field_validator
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.text.durations import parse_duration
 from common.text.phrases import Phrase, phrase
 

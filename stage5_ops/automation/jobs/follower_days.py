@@ -6,7 +6,7 @@ from typing import Any
 
 from common.features.admission.mistake import Mistake
 from common.features.schedules.runs import SCHEDULED_AT
-from common.features.schedules.schedule import load_zone
+from common.features.schedules.timetable import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.stage5.run_warnings import OTHER_DAY, day_advice, other_day
 from common.text.phrases import phrase

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from pydantic import BaseModel, Field, StringConstraints, field_validator
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.features.stage5.flows.references import check_pointer
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.parameters import Parameter

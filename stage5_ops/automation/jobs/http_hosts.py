@@ -7,7 +7,7 @@ from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Reference
 from common.features.stage5.http_call import texts_in
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE, variables_in
 from stage5_ops.automation.jobs.parameter_uses import Placeholder

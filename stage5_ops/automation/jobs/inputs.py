@@ -3,7 +3,8 @@
 from collections.abc import Callable, Sequence
 
 from common.features.stage5.trust import FROM_TRUSTED, NOTHING, UNTRUSTED, Trust, callers_trust
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 
 SHOWN = 5
 """How many names a message lists."""

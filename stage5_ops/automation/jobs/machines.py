@@ -11,8 +11,9 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import KeptRevision, StepPlan
 from common.features.stage5.run_warnings import OTHER_MACHINE, encode_warnings
 from common.features.workflows.expansion import MACHINE, pinned_to
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.checks import is_only_reworded

@@ -18,7 +18,7 @@ from common.features.workflows.expansion import MACHINE
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
 from common.features.workflows.plain_references import plain_references
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT
 from common.text.syntax.ignores import Kind

@@ -12,14 +12,19 @@ from pydantic_core import to_json
 
 from common.domain.errors import InvalidJob
 from common.domain.parsing.coercion import coerce_parameter
-from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader, checking
-from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, TaskSpec
+from common.domain.parsing.documents import DocumentReader
+from common.domain.parsing.validation import DOCUMENT_CONFIG, checking
+from common.domain.task import TaskSpec
+from common.domain.task_fields import TOO_LARGE_HINT
+from common.domain.task_limits import MAX_CONTENT
 from common.features.notifications.receivers import NotifyField, NotifyValue
-from common.features.schedules.schedule import ID, LARGEST, Timetable, load_zone, with_given_timeouts
+from common.features.schedules.schedule import with_given_timeouts
+from common.features.schedules.timetable import ID, LARGEST, Timetable, load_zone
 from common.features.stage5.fields import LATE_AFTER, LateAfter
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
 from common.features.stage5.jobs.parameter_names import check_names
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.text.durations import parse_duration
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.json_reader import load_json

@@ -4,9 +4,10 @@ from datetime import datetime
 
 from common.domain.errors import InvalidJob, InvalidSchedule
 from common.features.schedules.decision import initial_decision
-from common.features.schedules.schedule import Schedule, load_zone
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import with_calendar
 from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import format_time, parse_time
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, with_phrases

@@ -6,16 +6,17 @@ from typing import Annotated, Any
 from pydantic import Field, PlainSerializer, TypeAdapter, ValidationError, ValidatorFunctionWrapHandler, WrapValidator
 from typing_extensions import TypedDict
 
-from common.domain.parsing.documents import BadField, checking
 from common.domain.parsing.names import EnvName, LabelName, LabelValue
-from common.domain.task import CALL, TaskSpec
+from common.domain.parsing.validation import BadField, checking
+from common.domain.task import TaskSpec
 from common.domain.task_fields import MAX_ARGUMENTS
+from common.domain.task_limits import CALL
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Condition, Reference
 from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.parameter_values import as_text
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import ValueType, check_use
-from common.features.workflows.workflow import WorkflowTaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.word_lists import runs_next_word, shell_script_indexes, split_script
 from stage5_ops.automation.jobs.errors import InvalidParams

@@ -17,8 +17,8 @@ from pydantic import (
 )
 from pydantic.alias_generators import to_camel
 
-from common.domain.parsing.documents import DOCUMENT_CONFIG
 from common.domain.parsing.names import LabelName, LabelValue
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.domain.task_limits import JSON_TYPES
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, typed_value
 from common.text.decoding import is_unicode

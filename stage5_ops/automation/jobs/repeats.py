@@ -21,9 +21,9 @@ from common.features.stage5.run_warnings import encode_repeats
 from common.features.stage5.teams.scope import scope
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.dependencies import WorkflowTaskState
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.steps import step_name
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds

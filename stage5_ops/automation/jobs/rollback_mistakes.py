@@ -7,7 +7,7 @@ from typing import Any
 from common.features.admission.mistake import Mistake
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.rollbacks import unclear_rollbacks
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from stage5_ops.automation.jobs.follower_days import Definitions
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job

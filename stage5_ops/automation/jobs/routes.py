@@ -3,7 +3,7 @@
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.features.queries.documents import with_warnings
-from common.features.schedules.schedule import LARGEST
+from common.features.schedules.timetable import LARGEST
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
 from common.domain.status import Answer, Status
-from common.features.schedules.schedule import LARGEST
+from common.features.schedules.timetable import LARGEST
 from common.features.stage5.jobs.repeat import repeat_text
 from common.text.phrases import in_sequence, phrase
 from dts_client.run_names import NUMBER

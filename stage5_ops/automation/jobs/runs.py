@@ -10,14 +10,16 @@ from typing import Any, TypeVar
 
 from pydantic_core import to_json
 
-from common.domain.task import CALL, MAX_CONTENT, Submission, TaskSpec
-from common.features.schedules.schedule import load_zone
+from common.domain.task import Submission, TaskSpec
+from common.domain.task_limits import CALL, MAX_CONTENT
+from common.features.schedules.timetable import load_zone
 from common.features.stage5.fields import shortest
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.trust import ANY, FROM_TRUSTED, Trust
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams

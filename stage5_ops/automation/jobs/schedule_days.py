@@ -6,8 +6,9 @@ from datetime import UTC, date, datetime, timedelta
 from itertools import islice, takewhile
 
 from common.features.schedules.runs import PendingRun
-from common.features.schedules.schedule import Schedule, load_zone
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import with_calendar
+from common.features.schedules.timetable import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore

@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timedelta
 
 from common.features.schedules.runs import SCHEDULED_AT
-from common.features.schedules.schedule import Schedule, load_zone
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.runs import Revision
 

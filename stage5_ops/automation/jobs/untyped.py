@@ -6,7 +6,8 @@ Only agents see the code. If it is in the job's files, they pass plain values. O
 from collections.abc import Sequence
 from contextlib import suppress
 
-from common.domain.task import CALL, TaskSpec
+from common.domain.task import TaskSpec
+from common.domain.task_limits import CALL
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.origin import Origin
 from common.store.tasks import TaskStore

@@ -5,7 +5,7 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.task_limits import TASK_ID_PATTERN
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route
 from stage4_api.api.problems import INVALID_JOB, NOT_FOUND

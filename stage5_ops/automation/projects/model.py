@@ -7,7 +7,8 @@ from pydantic import BaseModel, Field
 from pydantic.alias_generators import to_snake
 
 from common.domain.errors import InvalidProject
-from common.domain.parsing.documents import DOCUMENT_CONFIG, DocumentReader
+from common.domain.parsing.documents import DocumentReader
+from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.features.notifications.receivers import NotifyField
 from common.features.stage5.teams.projects import PROJECT_ID
 

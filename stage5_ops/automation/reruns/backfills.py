@@ -10,8 +10,8 @@ from typing import NamedTuple
 from common.domain.errors import AlreadyDone, Rejected
 from common.domain.status import Status
 from common.features.schedules.runs import BACKFILL, PendingRun
-from common.features.schedules.schedule import load_zone
 from common.features.schedules.store import StoredSchedule
+from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import format_time
 from common.features.stage5.jobs.once import obstacle_of
 from common.features.stage5.jobs.repeat import Repeat, repeat_text, with_once_advice

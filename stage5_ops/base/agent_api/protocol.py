@@ -16,8 +16,7 @@ from common.domain.parsing.names import TaskId, TypeName
 from common.domain.progress import MAX_SECONDS_LEFT
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
-from common.domain.task import LARGEST_OUTPUT
-from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
+from common.domain.task_limits import LARGEST_OUTPUT, LONGEST_WARNING, MOST_WARNINGS
 from common.features.stage5.trust import RUN
 from common.text.decoding import UNSAFE
 from dts_client.checkpoints import LONGEST

@@ -8,7 +8,7 @@ from flask import Response, request
 from common.domain.errors import InvalidSchedule, InvalidTask
 from common.features.audit.entry import REFUSED, AuditQuery
 from common.features.operations.declarations import role_of
-from common.features.schedules.schedule import to_utc
+from common.features.schedules.timetable import to_utc
 from common.service.store_service import StoreService, all_operations
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.domain.errors import InvalidTask
-from common.domain.task import CALL, Submission, TaskSpec
+from common.domain.task import Submission, TaskSpec
+from common.domain.task_limits import CALL
 from common.features.notifications.urls import hide_urls
 from common.text.decoding import trimmed, with_unix_lines
 from common.text.durations import EXAMPLES, parse_duration

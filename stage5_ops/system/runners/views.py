@@ -9,7 +9,8 @@ from typing import Any, Literal, TypeVar, cast
 
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
-from common.domain.task import UNPLACEABLE, Task, TaskSpec
+from common.domain.task import Task, TaskSpec
+from common.domain.task_limits import UNPLACEABLE
 from common.features.queries.answers import Explanation, HistoryEntry
 from common.features.stage5.flows.budget import is_about_budget
 from common.features.stage5.jobs.repeat import without_once_advice

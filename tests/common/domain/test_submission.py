@@ -6,7 +6,9 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidTask, Rejected
-from common.domain.task import MAX_CONTENT, TOO_LARGE_HINT, Submission, TaskSpec
+from common.domain.task import Submission, TaskSpec
+from common.domain.task_fields import TOO_LARGE_HINT
+from common.domain.task_limits import MAX_CONTENT
 
 NOON = "2026-11-07T12:00:00Z"
 

@@ -8,7 +8,7 @@ import pytest
 from common.features.schedules.cron import Cron, Zone
 from common.features.schedules.cron_syntax import dialect_warning
 from common.features.schedules.quartz import from_quartz
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import format_time, parse_time, upcoming
 
 # Expression, time zone, start, and the next times (only a date for midnight), all in UTC.

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from common.features.schedules.mistakes import schedule_mistakes
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import parse_time, upcoming
 from dts_tools.crontab.parsing import parse_crontab
 

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.errors import Rejected
 from common.domain.task import Submission
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from tests.stage5.automation.field_rows import jobs, options, schedules, steps, tasks
 from tests.stage5.automation.field_rows.table import Refused, Table, Warned
 

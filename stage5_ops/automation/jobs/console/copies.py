@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from common.features.schedules.files import schedule_from_document
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from stage4_api.api.problems import FORBIDDEN, Problem
 from stage5_ops.automation.jobs.console.editing.proposed_id import LONGEST_ID

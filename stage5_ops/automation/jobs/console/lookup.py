@@ -6,7 +6,7 @@ from contextlib import suppress
 from flask import Response, g
 
 from common.domain.errors import DtsError, InvalidJob
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.listing import StoreJobListing

@@ -10,8 +10,9 @@ from common.domain.status import Status
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import JobOnEach, StepPlan
 from common.features.workflows.expansion import Agent, AgentSelection, check_task_count, select_agents
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.beginning_store import Revisions, WaitingRun

@@ -17,8 +17,9 @@ from common.features.stage5.trust import UNTRUSTED, WITHHELD
 from common.features.workflows.expansion import MACHINE, Agent, AgentSelection, expanded_names
 from common.features.workflows.left_out import left_out_warnings
 from common.features.workflows.rollouts import turn_fields
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow, check_size, encode_each
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.codec import decode_task
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore

@@ -8,7 +8,8 @@ from typing import Any, Protocol
 
 from common.domain.result import Reason
 from common.domain.status import Status
-from common.domain.task import CALL, Task
+from common.domain.task import Task
+from common.domain.task_limits import CALL
 from common.features.stage5.flows.references import Reference
 from common.features.stage5.flows.steps import StepPlan
 from common.store.codec import decode_task

@@ -13,8 +13,8 @@ from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import check_use, returned_type
-from common.features.workflows.workflow import WorkflowTaskSpec
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.graph import circle_text, paths_from

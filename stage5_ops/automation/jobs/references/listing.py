@@ -5,7 +5,8 @@ from typing import Literal, NamedTuple
 
 from common.domain.task import TaskSpec
 from common.features.notifications.receivers import secrets_of_receivers
-from common.features.schedules.schedule import Schedule, Timetable
+from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import Timetable
 from stage5_ops.automation.jobs.model import Job
 
 

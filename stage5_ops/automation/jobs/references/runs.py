@@ -13,8 +13,9 @@ from common.features.stage5.fields import shortest
 from common.features.stage5.flows.steps import JobOnEach, KeptRevision
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.trust import UNTRUSTED, Trust, callers_trust
+from common.features.workflows.step_spec import BESIDE_JOB, WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import BESIDE_JOB, Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from common.text.timestamps import from_seconds

@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 
-from common.domain.parsing.documents import BadField, checking
+from common.domain.parsing.validation import BadField, checking
 from common.features.stage5.flows.references import ITEM, BadValue, Reference
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import ValueType, check_use, returned_type
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.parameter_uses import type_of

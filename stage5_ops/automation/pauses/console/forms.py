@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from flask import request
 
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 from stage5_ops.automation.jobs.console.lookup import job_title
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.security import safe_return_path

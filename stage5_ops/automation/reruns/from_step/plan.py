@@ -13,9 +13,10 @@ from common.features.stage5.teams.names import Names
 from common.features.workflows.clean_ups import work_between
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import tasks_to_retry
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.steps import step_name
 from common.features.workflows.store import StoredWorkflow
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds

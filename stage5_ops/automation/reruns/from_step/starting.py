@@ -11,7 +11,8 @@ from common.features.stage5.jobs.job_run import JobRun
 from common.features.stage5.run_warnings import WAIVED, encode_warnings
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.stage5.trust import Trust
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.references.runs import ResolvedWorkflow

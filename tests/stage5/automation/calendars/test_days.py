@@ -7,7 +7,7 @@ import pytest
 
 from common.domain.errors import InvalidCalendar, InvalidSchedule
 from common.features.schedules.documents import preview_document
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import parse_time
 from stage5_ops.automation.calendars.editing import marked, parse_days
 from stage5_ops.automation.calendars.model import Calendar

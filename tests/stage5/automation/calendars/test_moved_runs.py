@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidSchedule
-from common.features.schedules.schedule import Timetable
+from common.features.schedules.timetable import Timetable
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from stage5_ops.automation.calendars.model import WEEKDAYS, Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays

@@ -2,7 +2,8 @@
 
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.approval import Approval
 from stage5_ops.automation.jobs.hook import Hook

@@ -7,7 +7,8 @@ from common.features.admission.mistake import Mistake
 from common.features.stage5.flows.references import Condition
 from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.rollouts import Reached
-from common.features.workflows.workflow import Workflow, WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.features.workflows.workflow import Workflow
 from tests.stage5.automation.field_rows.table import Counts, Fields, Refused, Table, Warned, fields_of
 
 TRUE, EACH = {"content": "true"}, {"onEach": True}

@@ -5,7 +5,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from common.domain.errors import DtsError
-from common.domain.task import CALL, TaskSpec
+from common.domain.task import TaskSpec
+from common.domain.task_limits import CALL
 from common.features.admission.mistake import Mistake
 from common.features.queries.documents import BUILT_IN
 from common.features.queries.overview import AGENT_LABEL

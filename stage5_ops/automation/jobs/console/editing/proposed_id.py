@@ -5,7 +5,7 @@ import re
 import unicodedata
 from bisect import bisect_right
 
-from common.features.schedules.schedule import ID
+from common.features.schedules.timetable import ID
 
 LONGEST_ID = 63
 _INITIALS = "abcdefghjklmnopqrstwxyz"

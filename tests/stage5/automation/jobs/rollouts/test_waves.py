@@ -6,7 +6,7 @@ import pytest
 
 from common.domain.errors import InvalidWorkflow
 from common.features.upgrades.versions import STEPS, features_used
-from common.features.workflows.workflow import WorkflowTaskSpec
+from common.features.workflows.step_spec import WorkflowTaskSpec
 from tests.stage5.automation.jobs.rollouts.conftest import Rollout
 
 pytestmark = pytest.mark.long
