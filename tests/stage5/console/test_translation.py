@@ -136,11 +136,12 @@ def test_a_waiting_task_says_why_in_the_users_language(browser: Browser, backend
     assert "agent-1 没有标签 gpu" in browser.get("/tasks/t", **CHINESE).text
 
 
-def test_the_reason_of_an_older_scheduler_is_shown_in_english(browser: Browser, backend: ConsoleBackend) -> None:
+def test_a_stored_reason_with_the_id_of_another_one_is_shown_in_english(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
     backend.submit("t")
     (task,) = backend.service.find(Query(), 1).tasks
     backend.store.defer([Deferral("t", explain_no_agent(task, ()))], "leader", 1)
-    # Version 0.2.0 replaces the reason, and leaves the id of the previous one.
     backend.redis.hset(
         backend.keys.task("t"), "waiting", json.dumps({"because": "no agent can take it now: 1 are full"})
     )

@@ -10,7 +10,8 @@ from click.testing import CliRunner
 
 from common.domain.errors import BadSetting, Unready
 from common.transports.redis.client import connect
-from stage5_ops.base.data_directory import DataDirectory, DirectoryInUse, default_path
+from stage5_ops.base.data_directory import DataDirectory, DirectoryInUse
+from stage5_ops.base.data_option import default_path
 from stage5_ops.hosting.server.addresses import Address
 from stage5_ops.hosting.server.commands import server
 
