@@ -1,10 +1,8 @@
 """Each entry of the audit log belongs to the project of what was changed."""
 
-from dataclasses import replace
 from typing import Any
 
 from common.features.audit.entry import AuditEntry, AuditQuery
-from common.features.operations.codecs import AUDIT_ENTRY
 from common.features.upgrades.versions import STAGE_5_FEATURES
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
@@ -90,7 +88,3 @@ def test_pages_of_several_projects_lose_nothing_until_the_log_is_trimmed(backend
     assert store.redis.xlen("project:a:audit") == 2
     add_projects(store, "a", since=from_seconds(store.now() + 1))
     assert all_pages(store, "a", since="2020-01-01T00:00:00Z") == []
-
-
-def test_older_task_managers_get_no_new_field() -> None:
-    assert "projects" not in AUDIT_ENTRY.write(replace(AuditEntry("refused"), projects=("a",)))

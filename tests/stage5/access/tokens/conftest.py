@@ -36,7 +36,7 @@ class Managers:
             if self.away:
                 raise Unavailable(self.away)
             if name in self.lack:
-                raise UnknownMethod(name)
+                raise UnknownMethod.lacking(name)
             result = getattr(self._service, name)(*given, **named)
             if name == "token_hashes" and self.freeze:
                 self.freeze.pop().wait(30)

@@ -6,9 +6,10 @@ import re
 import pytest
 from redis import Redis
 
-from stage5_ops.automation.open_work.console.operations import StoreWorkPages
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.services import Repairer
+from stage5_ops.history.runs.causes import cause_key
+from stage5_ops.history.runs.recent import Cause
 from tests.stage5.automation.jobs.console.sample_jobs import start
 from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
@@ -143,8 +144,10 @@ def test_the_address_of_a_cause_repairs_only_its_jobs(nights: Nights, browser: B
     for job_id, day in (("pay", MONDAY), ("sync", TUESDAY), ("pay", WEDNESDAY)):
         runs.append(nights.fire(job_id, day))
         nights.backend.ends(nights.backend.run(runs[-1]), failed(2, "Error: db1 is down"))
-    cause = next(iter(StoreWorkPages.on(nights.service).open_causes()["groups"]))
-    link = f"/repairs/new?cause={cause}"
+    cause = Cause(
+        taskId="", agent="", reason="EXIT_CODE", exitCode=2, result="Error: db1 is down", error="", recovered=False
+    )
+    link = f"/repairs/new?cause={cause_key(cause)}"
     assert repair(nights, browser, browser.get(link).text) == runs
     assert "No missing run has this error" in browser.followed(browser.get(link)).text
     nights.finish(nights.run("sync"))

@@ -129,7 +129,7 @@ def test_a_runner_learns_that_its_job_is_paused_but_not_why(ops: Maintenance) ->
     ops.resume("pay")
     assert not runner.job("pay")["paused"]
     assert runner.open_work()["total"] == 1
-    assert "upgrade" not in str([runner.open_work(), runner.open_causes()])
+    assert "upgrade" not in str([runner.open_work(), runner.causes_without_days()])
 
 
 @pytest.mark.long
