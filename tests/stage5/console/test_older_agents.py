@@ -3,18 +3,22 @@
 import json
 
 import pytest
-from click.testing import CliRunner
+from click.testing import CliRunner, Result
 
+from common.clock import SystemClock
 from common.settings import Settings
+from dts_tools.cli.connection import Backend
 from dts_tools.cli.root import root
 from stage5_ops.system.problems.doctor import checks
 from stage5_ops.system.problems.older_agents import find_older_agents
+from stage5_ops.system.problems.scan import ProblemScan
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
-from tests.stage5.console.test_problems import _recent_scans, dts, finds
 
 pytestmark = pytest.mark.long
 
-__all__ = ["_recent_scans"]
+
+def dts(backend: ConsoleBackend, *words: str) -> Result:
+    return CliRunner().invoke(root, words, obj=Backend(backend.store, backend.redis, SystemClock()))
 
 
 def server(backend: ConsoleBackend, name: str, version: str, seconds: float = 600) -> None:
@@ -33,7 +37,11 @@ def older(backend: ConsoleBackend, projects: frozenset[str] | None = None) -> li
 
 
 @pytest.fixture
-def site(backend: ConsoleBackend) -> ConsoleBackend:
+def site(backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch) -> ConsoleBackend:
+    # Commands use the stored scan, because no task-manager would answer their request for a new one.
+    monkeypatch.setattr("stage5_ops.system.problems.operations.RECENT", 600.0)
+    backend.service.scan = ProblemScan(backend.store, lambda *_: [], Settings.load({}), SystemClock(), "m")
+    backend.service.scan.scan()
     backend.redis.delete(backend.store.keys.announced_features)
     server(backend, "m1", "0.26.0")
     agents(backend, db1="0.9.0", web1="0.25.0", same="0.26.0", newer="0.100.0")
@@ -41,7 +49,6 @@ def site(backend: ConsoleBackend) -> ConsoleBackend:
 
 
 def test_status_names_them_and_reports_no_problem(site: ConsoleBackend, make_api: MakeApi) -> None:
-    finds(site)
     for shown in (dts(site, "status"), CliRunner().invoke(root, ["status", "--api-url", make_api().serve()])):
         assert (shown.exit_code, shown.stdout, "No problems." in shown.stderr) == (0, "", True)
         assert "older than the server (0.26.0): db1 (0.9.0), web1 (0.25.0). Upgrade them" in shown.stderr
@@ -51,7 +58,6 @@ def test_status_names_them_and_reports_no_problem(site: ConsoleBackend, make_api
 
 def test_status_counts_the_rest_of_a_large_fleet(site: ConsoleBackend) -> None:
     agents(site, **{f"a{number:02}": "0.25.0" for number in range(20)})
-    finds(site)
     assert "a19 (0.25.0) and 2 more. Upgrade" in dts(site, "status").stderr
 
 

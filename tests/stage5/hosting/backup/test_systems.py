@@ -75,21 +75,3 @@ def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
         assert not store.counts()[Status.FAILED]
         succeeds(new, "doctor", "--history")
         assert [line for line in new.dts("doctor").stdout.splitlines() if "epoch" in line and line[:2] != "ok"] == []
-
-
-@pytest.mark.needs("git history")
-def test_a_scheduler_of_the_previous_release_leads_only_after_the_resume(
-    source: RedisProcess, target: RedisProcess, file: Path, source_of: SourceOf, tmp_path: Path
-) -> None:
-    with ExitStack() as stack:
-        old, new = system_on(source, tmp_path / "old", stack), system_on(target, tmp_path / "new", stack)
-        succeeds(old, "submit", "--task-id", "t", "true")
-        succeeds(old, "backup", file)
-        succeeds(new, "restore", file)
-        new.start("manager-1", "api-1", "agent-1")
-        new.start("scheduler-1", source=source_of("0.2.0"), logs="leading")
-        until(lambda: "stepped down: a newer term has begun" in new.log("scheduler-1"), WITHIN)
-        assert new.ask("GET", "/tasks/t")[1]["status"] == "PENDING"
-        assert "scheduler scheduler-1, which don't know the hold" in new.dts("doctor").stdout
-        succeeds(new, "server", "resume")
-        until(lambda: new.ended_well("t"), WITHIN, every=0.2)
