@@ -123,7 +123,7 @@ class UnsafeServer(Rejected):
 
 
 class Outdated(Rejected):
-    """A process lacks a feature that the system uses."""
+    """A process lacks a feature that the system uses, or can't read the format of its store."""
 
 
 class UnknownMethod(Unready):

@@ -51,6 +51,8 @@ POINTS = {
     "items-collected": "a task-manager has read how all items of a step ended, and has not ended the step",
     "artifact-piece-written": "a piece of a task's files is in the object store, and Redis does not know it",
     "bundle-written": "an uploaded bundle is in the object store, and Redis does not know it",
+    "migration-done": "a migration has converted the store, and the format's number does not say so",
+    "migration-recorded": "the store has the number of that format",
     "archive-read": "a task-manager has read ended tasks from Redis to archive them",
     "archive-output-written": "their output is in the object store",
     "archive-rows-written": "their rows are in the database",

@@ -12,6 +12,7 @@ from common.features.schedules import stage5 as schedules
 from common.features.workflows import stage5 as workflows
 from common.process.plugins import Hook
 from common.service import stage5
+from common.startup import store_format
 from dts_tools.cli import pause_notes
 from dts_tools.cli.connection import IN_PROCESS_HTTP
 from dts_tools.course import sandboxed
@@ -38,6 +39,7 @@ from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.automation.reruns.retries import retry_tasks, retry_workflow
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
+from stage5_ops.migrations.first_start import migrate_at_start
 from stage5_ops.system.confinement.access import Rules
 from stage5_ops.system.confinement.audit import page_of_projects, with_projects
 from stage5_ops.system.problems.finding.holders import has_fitting_agent, slot_holders
@@ -77,6 +79,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.RETRY_TASKS, retry_tasks),
         _loaded(workflows.RETRY_WORKFLOW, retry_workflow),
         _loaded(schedules.RUN_NOW_WARNINGS, run_now_warnings),
+        _loaded(store_format.MIGRATE, migrate_at_start),
         _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),
         _loaded(access._STORED_TOKENS, TokenCache),

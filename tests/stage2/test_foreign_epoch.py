@@ -15,7 +15,7 @@ from tests.support.patience import SETTINGS
 def test_log_and_doctor_print_a_cure_that_works(dts_stage: StageFactory) -> None:
     stage = dts_stage(2, agents=1, schedulers=1, settings=SETTINGS)
     stage.stop("scheduler-1")
-    stage.redis.set("leader:epoch", 9 * 10**15)
+    stage.redis.set("scheduler:epoch", 9 * 10**15)
     task = stage.submit("true")
 
     stage.start("scheduler-1")

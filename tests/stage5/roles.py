@@ -58,7 +58,11 @@ class Roles:
     def stop(self, name: str) -> None:
         """Stop a process as systemd does, and wait for its end."""
         self._processes[name].terminate()
-        self._processes[name].wait(WITHIN)
+        self.wait(name)
+
+    def wait(self, name: str) -> int:
+        """Wait for the end of a process, and return its exit code."""
+        return self._processes[name].wait(WITHIN)
 
     def restart(self, name: str, **how: Any) -> None:
         """Stop a process and start it again, with the options of `start`."""

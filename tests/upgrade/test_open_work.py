@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from stage5_ops.automation.gaps.services import OpenWorkScan
 from stage5_ops.automation.open_work.days.operations import StoreDays
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from tests.conftest import OwnRedis
 from tests.stage5.automation.open_work.nights import MONDAY, Nights
 from tests.stage5.hosting.backup.helpers import dts
+from tests.support.migrations import migrate
 from tests.upgrade.releases import unpack
 
 OLD_NIGHTS = """
@@ -108,8 +108,7 @@ def test_the_nights_of_a_workflow_with_a_dated_step_keep_their_state(
     new.redis.hset(
         new.keys.restore_hold, mapping={"since": "2026-01-01T00:00:00.000Z", "backupAt": "2026-01-01T00:00:00.000Z"}
     )
-    for _ in range(2):
-        OpenWorkScan(new.store).step()
+    migrate(new.store)
     new.redis.delete(new.keys.restore_hold)
 
     assert {work["jobId"]: work["workId"] for work in new.open()} == {
@@ -137,7 +136,7 @@ def test_work_keeps_its_state(own_redis: OwnRedis, tmp_path: Path, release: str)
 
     for server in (upgraded, restored):
         new = Nights(server.client())
-        OpenWorkScan(new.store).step()
+        migrate(new.store)
         for run, state in before.items():
             kept = {name: state[name] for name in ("workId", "open", "doneBy", "closed")}
             assert kept.items() <= new.state(run).items(), run

@@ -44,11 +44,6 @@ def test_jobs_of_0_7_1_work_unchanged_and_then_in_their_project(source_of: Sourc
         with site.client() as admin:
             earlier = export(admin)
         del server.env["PYTHONPATH"]
-        assert "too old for projects" in dts("submit", "--project", "billing", "date", code=2)
-        assert "too old for rates" in dts("submit", "--rate", "bank=1/s", "date", code=2)
-        (tmp_path / "pay.yaml").write_text("jobId: pay\ntask: {content: date, rates: {bank: 1/s}}")
-        assert "too old for rates" in dts("apply", tmp_path / "pay.yaml", code=2)
-        assert "this server has no projects" in dts("project", "add", "billing", code=2)
 
         site.restart()
         with site.client() as admin:
@@ -70,7 +65,7 @@ def test_jobs_of_0_7_1_work_unchanged_and_then_in_their_project(source_of: Sourc
 
     with ServerProcess(tmp_path / "older", server.data, old) as older:
         assert "has format 4" in older.refused()
-        assert "has format 3" in older.succeeds("restore", backup, "--check", code=1)
+        assert "has format 4" in older.succeeds("restore", backup, "--check", code=1)
         # As after a crash just before the directory got its format.
         state = server.data / "server.json"
         state.write_text(json.dumps(json.loads(state.read_text()) | {"format": 2}))

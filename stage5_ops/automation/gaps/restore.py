@@ -11,7 +11,6 @@ from common.features.schedules.store import ScheduleChange, StoredSchedule
 from common.store.tasks import TaskStore
 from stage5_ops.automation.gaps.accounts import settle_accounts
 from stage5_ops.automation.gaps.left_out_store import LeftOutStore
-from stage5_ops.automation.gaps.old_days import note_old_days
 from stage5_ops.automation.gaps.opening import open_left_out
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.open_work.model import JobWork
@@ -40,8 +39,6 @@ def mark_unknown_days(store: TaskStore, by: str) -> list[JobWork]:
     Call it at the end of the hold, during which each gap of a schedule is unknown. Repeating it is safe.
     """
     works = OpenWorkStore(store)
-    works.note_definitions()
-    note_old_days(store)
     doubt_undone_work(store, by)
     now = store.now()
     changes = []

@@ -9,7 +9,6 @@ from common.startup.resources import Resources
 from common.store.tasks import TaskStore
 from stage5_ops.automation.gaps.accounts import settle_accounts
 from stage5_ops.automation.gaps.left_out_store import LeftOutStore
-from stage5_ops.automation.gaps.old_days import note_old_days
 from stage5_ops.automation.gaps.opening import open_left_out
 from stage5_ops.automation.open_work.keys import GAPS, LEFT_OUT, MISSED, PAUSED
 from stage5_ops.automation.open_work.store import OpenWorkStore
@@ -17,34 +16,21 @@ from stage5_ops.automation.open_work.store import OpenWorkStore
 SCAN_INTERVAL = 16.0
 NOTES_INTERVAL = 4.0
 FULL_PASS_INTERVAL = 600.0
-"""Seconds between two checks of all schedules. They find what a calendar or an earlier release has changed."""
-OLD_DAYS_ROUNDS = 20
-"""Only runs that were in progress during an upgrade need a second search for their day, so it is rare."""
+"""Seconds between two checks of all schedules. They find what a calendar has changed."""
 
 
 class OpenWorkScan(Service):
-    """Records the ends of runs that older processes have stored, and forgets runs of removed jobs. Several may run."""
+    """Forgets the runs of removed jobs, and open work that a changed definition has settled. Several may run."""
 
     name = "open-work"
 
     def __init__(self, store: TaskStore) -> None:
         self._store = store
         self._rounds = count()
-        self._knows_definitions = False
 
     def step(self) -> float:
-        hold = self._store.hold()
-        works = OpenWorkStore(self._store)
-        # People need the table of days most during the hold after a restore.
-        if not self._knows_definitions and (not hold or hold.complete):
-            works.note_definitions()
-            note_old_days(self._store)
-            self._knows_definitions = True
-        if not hold:
-            round_number = next(self._rounds)
-            works.catch_up(round_number)
-            if round_number % OLD_DAYS_ROUNDS == OLD_DAYS_ROUNDS - 1:
-                note_old_days(self._store)
+        if not self._store.hold():
+            OpenWorkStore(self._store).clean_up(next(self._rounds))
         return SCAN_INTERVAL
 
 

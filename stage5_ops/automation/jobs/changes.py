@@ -12,8 +12,8 @@ from common.features.workflows.function_names import tasks_by_path
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.model import Job, check_id
 from stage5_ops.automation.jobs.parameter_uses import parameter_as_script
-from stage5_ops.automation.jobs.protection import Protection, current_job
-from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.automation.jobs.protection import Protection
+from stage5_ops.automation.jobs.store import JobStore, StoredJob
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +31,7 @@ class JobChange(Work):
 def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protection: Protection | None = None) -> None:
     """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""
     # Before the change, which would hide that the old revision has protected the jobs that it names.
-    stored = current_job(store, job_id)
+    stored = JobStore(store).get(job_id)
     project = read_project_of(store.redis, store.keys, job_id)
     change = partial(JobChange, new=job, protection=protection or Protection(store), project=project)
     if job is None:

@@ -1,4 +1,4 @@
-"""Which jobs only admins may change, and which jobs of earlier releases are trusted."""
+"""Which jobs only admins may change."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -11,7 +11,6 @@ from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from stage5_ops.access.secrets.checks import why_refused
 from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
@@ -31,7 +30,7 @@ class Protection:
 
     def why(self, job_id: str, job: Job | None) -> str:
         """Return why only an admin may store this job, or delete it for None; '' if an operator may."""
-        stored = current_job(self._store, job_id)
+        stored = self._jobs.get(job_id)
         # Both the new and the stored version count.
         for version in (job, _readable(stored)):
             if not version:
@@ -98,25 +97,6 @@ class Protection:
         return users
 
 
-def current_job(store: TaskStore, job_id: str) -> StoredJob | None:
-    """Return a job. If an earlier release has stored it, first decide for all such jobs whether they are trusted."""
-    jobs = JobStore(store)
-    stored = jobs.get(job_id)
-    if stored is None or stored.is_decided:
-        return stored
-    old = {
-        stored_job.job_id: stored_job
-        for stored_job in jobs.read(jobs.ids())
-        if stored_job and not stored_job.is_decided
-    }
-    trusted = set[str]()
-    for old_job in old.values():
-        if (job := _readable(old_job)) and (job.needs_admin or _has_allowed_receiver(store, old_job.job_id, job)):
-            trusted.update([old_job.job_id], job.workflow.jobs if job.workflow else ())
-    jobs.decide({name: stored_job.digest if name in trusted else "" for name, stored_job in old.items()})
-    return jobs.get(job_id)
-
-
 def raised_roles(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
     """For `dts doctor`: yield the jobs in the child runs of this one whose approval an operator can't give there."""
     if not (isinstance(definition, Job) and definition.workflow):
@@ -129,14 +109,6 @@ def raised_roles(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
         for job_id in (step.job, *paths_from(step.job, lambda at: job.step_jobs if (job := read(at)) else ())):
             if (inner := read(job_id)) and any(rule.role == "operator" for rule in inner.approvals):
                 yield f"its step {name} needs an admin, so only an admin can approve the job {job_id} inside that step"
-
-
-def _has_allowed_receiver(store: TaskStore, job_id: str, job: Job) -> bool:
-    """Operators could name any secret as a receiver, so only one counts that an admin has allowed for this job."""
-    names = [name for value in job.notify for name in secrets_of_receivers(value)]
-    found = SecretStore(store).read(names) if names else {}
-    restricted = [name for name, secret in found.items() if not secret.record.any_task]
-    return any(not why_refused([name], found, job_id) for name in restricted)
 
 
 def _readable(stored: StoredJob | None) -> Job | None:

@@ -31,7 +31,7 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
 from stage5_ops.automation.jobs.machines import Machine, Pins
 from stage5_ops.automation.jobs.once_advice import later_run_note
-from stage5_ops.automation.jobs.protection import Protection, current_job
+from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import (
     Lookup,
@@ -43,6 +43,7 @@ from stage5_ops.automation.jobs.references.runs import (
 )
 from stage5_ops.automation.jobs.repeats import NewRun, Repeats
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
+from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import message_of, read_params
 from stage5_ops.automation.open_work.store import PlannedRun
 from stage5_ops.base.project_refusals import foreign_job
@@ -125,7 +126,7 @@ class JobStarter:
             run_id, start.by, self._clock.time(), start.params, digest=digest, followers=start.followers
         )
         for _ in range(TRIES):
-            stored, project = current_job(self._store, start.job_id), self._project(start.job_id)
+            stored, project = JobStore(self._store).get(start.job_id), self._project(start.job_id)
             if start.request_id:
                 request = replace(request, run_id=self._requested_id(start, project))
             if start.revision and stored and stored.revision != start.revision:

@@ -1,7 +1,7 @@
 """JobStore: jobs and their revisions in Redis."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
@@ -82,11 +82,6 @@ class StoredJob(JobHash):
     def trusted(self) -> bool:
         """Whether an admin has stored it as it is now. With secrets, an approval or a hook, nobody else could."""
         return self.needs_admin or self.trusted_digest == self.digest
-
-    @property
-    def is_decided(self) -> bool:
-        """Whether `trusted` is known. Earlier releases did not record it (protection.py)."""
-        return self.trusted_digest is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,10 +196,6 @@ class JobStore:
         """Return whether the job was deleted with an approval, and no admin has written it since."""
         with redis_errors():
             return bool(self._redis.hexists(self._keys.approvals, job_id))
-
-    def decide(self, digests: Mapping[str, str]) -> None:
-        """Record the trust of jobs that have none: by id, the digest of a trusted one, or ''."""
-        self._scripts.call("decide_trust", "", [self._keys.job(job_id) for job_id in digests], list(digests.values()))
 
     def _readable(self, job_id: str) -> Job | None:
         with suppress(InvalidJob):

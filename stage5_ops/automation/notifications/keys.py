@@ -4,8 +4,6 @@ from common.store.keys import Keys
 
 KEYS = {
     "notifications:due": ("zset", "ids of notifications that are in no queue yet, by when they are due (ms)"),
-    "notifications:due:0.3": ("zset", "the same for those that a task-manager of 0.2.0 would send wrongly"),
-    "notifications:due:0.6": ("zset", "the same for those that a task-manager of 0.5.0 would send wrongly"),
     "notifications:due:of:<id>": ("zset", "the same for those of a project"),
     "notifications:projects": ("set", "the projects that have such notifications"),
     "notifications:queue:<id>": ("list", "ids of the notifications that wait for one receiver, oldest first"),
@@ -29,8 +27,6 @@ class NotificationKeys:
 
     def __init__(self, keys: Keys) -> None:
         self.notifications_due = f"{keys.namespace}notifications:due"
-        self.notifications_due_0_3 = f"{keys.namespace}notifications:due:0.3"
-        self.notifications_due_0_6 = f"{keys.namespace}notifications:due:0.6"
         self.notifications = f"{keys.namespace}notifications:all"
         self.chat_prefix = f"{keys.namespace}notifications:chat:"
         self.notification_prefix = f"{keys.namespace}notification:"

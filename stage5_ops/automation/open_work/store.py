@@ -18,7 +18,7 @@ from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.timestamps import from_seconds
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.open_work.keys import DATED, SCHEDULES
+from stage5_ops.automation.open_work.keys import SCHEDULES
 from stage5_ops.automation.open_work.model import (
     MOST_OPEN,
     Closing,
@@ -35,13 +35,12 @@ from stage5_ops.automation.open_work.model import (
     reason_of,
 )
 from stage5_ops.base.job_keys import JobKeys
-from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.base.runs import RunRef
 from stage5_ops.base.scheduled_ids import SCHEDULED_ID
 from stage5_ops.base.store.tasks import StoredTask
 
 BATCH = 200
 """About how many records one script reads."""
-DEFINITIONS_BATCH = 50
 AGAIN_WITHIN = 300
 """For how many seconds a person may use the permission to repeat work."""
 
@@ -86,16 +85,6 @@ class OpenWorkStore:
         """Return the kind that a job would have if this valid definition were saved."""
         rule = json.loads(self._reads.call("draft_rules", "", [], [job_id, json.dumps(definition)]))
         return RepairRule(repair=rule["repair"], because=rule["because"], days=sorted(rule["days"]))
-
-    def note_definitions(self) -> None:
-        """Complete the rules and the index of the jobs and schedules that an earlier release has stored or deleted."""
-        space = self._store.keys.namespace
-        with redis_errors():
-            listed = [*self._store.redis.hkeys(space + DATED), *self._store.redis.hkeys(space + SCHEDULES)]
-            job_ids = self._store.redis.smembers(JobKeys(self._store.keys).all)
-        names = sorted(map(str, {*listed, *job_ids, *self._store.schedule_ids()}))
-        for first in range(0, len(names), DEFINITIONS_BATCH):
-            self._writes.call("note_definitions", "", [], names[first : first + DEFINITIONS_BATCH])
 
     def job_ids(self, *, all_reasons: bool = False) -> list[str]:
         """Return the jobs that have open work, first the one that has had it longest."""
@@ -202,11 +191,6 @@ class OpenWorkStore:
         (row,) = json.loads(self._reads.call("list_work", "", [], [MOST_OPEN, 1, job_id]))
         return [self._decode_work(job_id, state | row) for state in row["work"] if "day" not in state["open"]]
 
-    def note_step_day(self, work: OpenWork, day: str, success: Run | None) -> None:
-        """Give open work from release 0.22.0 or earlier its day, and the manual run that has done that day."""
-        done = {"run": success.ref.member, "number": success.number, "began": success.created_at} if success else {}
-        self._writes.call("note_step_day", "", [], [work["jobId"], work["workId"], day, json.dumps(done)])
-
     def close(self, job_id: str, work_ids: Sequence[str] | None, note: str, by: str) -> list[str]:
         """Close this work, or with None all of the job. Returns the ids that were open."""
         chosen = "" if work_ids is None else json.dumps(list(work_ids))
@@ -225,14 +209,14 @@ class OpenWorkStore:
         with redis_errors():
             return bool(self._store.redis.hexists(self._store.keys.task(step_id), StoredTask.plan_json.name))
 
-    def catch_up(self, round_number: int) -> None:
-        """Record a batch of the ends that processes of an earlier release have stored."""
+    def clean_up(self, round_number: int) -> None:
+        """Remove one batch of the records that are no longer needed (clean_up.lua)."""
         with redis_errors():
             has_any = self._store.redis.exists(
                 self._open_key, self._undone_key, f"{self._store.keys.namespace}works:unfinished"
             )
         if has_any:
-            self._writes.call("catch_up", "", [], [round_number])
+            self._writes.call("clean_up", "", [], [round_number])
 
     def _question_about(self, run: Task | StoredWorkflow) -> _Json | None:
         ref = RunRef("task", run.task_id) if isinstance(run, Task) else RunRef("workflow", run.workflow_id)

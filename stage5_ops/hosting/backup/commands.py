@@ -218,7 +218,10 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     with open_target(ctx, data, redis_url) as target:
         awaited = awaited_agents(target.store)
         hold = target.store.hold()
-        unknown = mark_unknown_days(target.store, BY) if hold and hold.complete else []
+        unknown = []
+        if hold and hold.complete:
+            _refuse_earlier_format(target)
+            unknown = mark_unknown_days(target.store, BY)
         answer = HoldControl(target.store).resume()
         if answer is Answer.STALE_STATE:
             raise Refused(
@@ -266,6 +269,16 @@ def _raise_format(target: "Target", manifest: "Manifest") -> None:
         target.directory.record_archive(target.settings if target.settings.archive_url else None)
     if target.directory and manifest.projects:
         target.directory.update(format=PROJECTS_FORMAT)
+
+
+def _refuse_earlier_format(target: "Target") -> None:
+    from common.features.upgrades.formats import FORMAT, read_format
+
+    if read_format(target.store.redis, target.store.keys) < FORMAT:
+        raise Refused(
+            f"an earlier release has restored {target.name}, and it is not migrated yet. Start the server of this "
+            "release, which migrates it and keeps the hold, and then run this command again"
+        )
 
 
 def _refuse_dash(file: Path) -> None:

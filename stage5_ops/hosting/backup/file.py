@@ -19,16 +19,17 @@ from typing import IO
 
 from pydantic import TypeAdapter
 
+from common.features.upgrades import formats
 from stage5_ops.base.files import PARTIAL, sync
 from stage5_ops.base.image import mount_advice
 from stage5_ops.base.kept_untrusted import Untrusted
 from stage5_ops.hosting.backup.errors import BackupError, BadBackup, TargetInUse
 
-FORMAT = 3
-"""The newest format. Only a store that has had a project needs it."""
+FORMAT = 4
+"""The newest format: that of a store with a format number. The others are for stores that are not migrated yet."""
+PROJECTS_FORMAT = 3
 ARCHIVE_FORMAT = 2
 PLAIN_FORMAT = 1
-"""The format for a store without an archive, which 0.3.0 and 0.4.0 can restore."""
 ROWS, OBJECTS = "archive/rows.jsonl", "archive/objects.tar"
 STORE, MANIFEST, KEYS = "store.jsonl", "manifest.json", "keys/"
 DIGEST_LENGTH = 64
@@ -81,10 +82,16 @@ class Manifest:
     """The DTS_UNTRUSTED that the data directory kept."""
     projects: bool = False
     """Whether the store has had a project."""
+    store_format: int = 0
+    """The number of the store's format; 0 if it had none."""
 
     @property
     def format(self) -> int:
-        return FORMAT if self.projects else ARCHIVE_FORMAT if self.archive_id else PLAIN_FORMAT
+        if self.store_format:
+            return FORMAT
+        if self.projects:
+            return PROJECTS_FORMAT
+        return ARCHIVE_FORMAT if self.archive_id else PLAIN_FORMAT
 
 
 @contextmanager
@@ -165,6 +172,11 @@ def open_backup(path: Path, progress: Progress) -> Iterator[BackupFile]:
             backup = BackupFile(zipfile.ZipFile(file))
         except (zipfile.BadZipFile, ValueError, KeyError, TypeError) as error:
             raise BadBackup(f"{path} has no valid {MANIFEST}. {OTHER_COPY}") from error
+        if backup.manifest.store_format > formats.FORMAT:
+            raise BadBackup(
+                f"{path} has a store of format {backup.manifest.store_format}, and this dts reads up to format "
+                f"{formats.FORMAT}. Restore it with dts {backup.manifest.version} or newer"
+            )
         yield backup
 
 

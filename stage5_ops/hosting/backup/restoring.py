@@ -24,6 +24,8 @@ from stage5_ops.hosting.backup.selection import KeySelection
 from stage5_ops.hosting.backup.store.hold import HoldControl
 from stage5_ops.hosting.backup.store.records import Command, Record
 from stage5_ops.hosting.backup.store.target import TAKEN_OVER, RestoreTarget
+from stage5_ops.migrations.lock_store import MigrationLock
+from stage5_ops.migrations.running import run_migrations
 
 if TYPE_CHECKING:
     from stage5_ops.hosting.backup.archive.restoring import ArchiveRestore
@@ -124,7 +126,8 @@ class Restore:
         self._target.apply(commands)
 
     def finish(self) -> Restored:
-        """Store the updates that waited, and mark the restore as complete."""
+        """Migrate the store, store the updates that waited, and mark the restore as complete."""
+        self._migrate()
         self._progress("storing results that waited …")
         updates = store_waiting_updates(self._store, self._client)
         statuses = [*(status for status in reversed(Status) if status in IN_PROGRESS), Status.PENDING]
@@ -133,6 +136,11 @@ class Restore:
         if self._control.end_restore(self._id, led=self._backup.manifest.led) is not Answer.OK:
             raise BackupError(TAKEN_OVER)
         return Restored(counts, unfinished, updates, bool(self._archive_id), machines)
+
+    def _migrate(self) -> None:
+        store = self._archive.reading_store(self._store) if self._archive and self._archive_id else self._store
+        with MigrationLock(store) as lock:
+            run_migrations(store, lock, lambda line: self._progress(f"{line} …"))
 
     def _occupied_by(self, key: str) -> str:
         if self._target.has_work():

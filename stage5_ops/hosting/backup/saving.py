@@ -25,6 +25,7 @@ from stage5_ops.hosting.backup.store.at_rest import has_keys, store_at_rest
 from stage5_ops.hosting.backup.store.paused import dump_in_one_step
 from stage5_ops.hosting.backup.store.records import ITEMS, RecordReader
 from stage5_ops.hosting.backup.store.snapshot import NoSnapshot, SyncRefused, local_servers, snapshot_of
+from stage5_ops.migrations.store import epoch_and_features
 
 if TYPE_CHECKING:
     from stage5_ops.hosting.backup.archive.saving import ArchiveBackup
@@ -125,15 +126,16 @@ def _export(
 ) -> tuple[Manifest, int]:
     """Write the keys of dts. Returns their manifest, and the number of foreign keys."""
     keys, selection = store.keys, KeySelection(store.keys)
-    total, tasks, schedules, workflows, restoring, led, archive_id, left, projects = reader.ask(
+    total, tasks, schedules, workflows, restoring, led, archive_id, left, projects, store_format = reader.ask(
         [
             ("DBSIZE",),
             *(("ZCOUNT", key, "-inf", "+inf") for key in (keys.all_tasks, keys.schedules, keys.workflows)),
             ("HEXISTS", keys.restore_hold, "restoring"),
-            ("EXISTS", keys.epoch),
+            ("EXISTS", keys.epoch, *(keys.namespace + name for name in epoch_and_features.KEYS)),
             ("GET", ArchiveKeys(keys).id),
             ("HVALS", ArchiveKeys(keys).counts),
             ("SISMEMBER", keys.used_features, PROJECTS),
+            ("HGET", keys.format, "number"),
         ]
     )
     if restoring:
@@ -159,4 +161,4 @@ def _export(
     counts = written, tasks + sum(map(int, left)), schedules, workflows
     archive_id = (archive_id or b"").decode()
     manifest = Manifest(created_at, release(), keys.namespace, bool(led), *counts, archive_id, projects=bool(projects))
-    return manifest, foreign
+    return dataclasses.replace(manifest, store_format=int(store_format or 0)), foreign

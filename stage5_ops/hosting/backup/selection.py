@@ -5,6 +5,8 @@ from dts_tools.doctor.keyspace import KeyKind, KeySpace
 from stage5_ops.access.login.keys import LoginKeys
 from stage5_ops.access.tokens.keys import TokenKeys
 from stage5_ops.history.archive.keys import ArchiveKeys
+from stage5_ops.migrations.catalog import MIGRATIONS
+from stage5_ops.migrations.store import epoch_and_features
 
 _OF_PROCESSES = (KeyKind.LEASE, KeyKind.MEMBERS, KeyKind.INFOS, KeyKind.ELECTION)
 _OF_DIRECTORIES = (
@@ -28,7 +30,10 @@ class KeySelection:
         self._space = KeySpace(keys)
         self.pattern = self._space.pattern
         self._logins = (LoginKeys(keys).prefix, TokenKeys(keys).links)
+        self._of_earlier_formats = {keys.namespace + name for step in MIGRATIONS for name in step.removed_keys}
         self._transient = {
+            keys.migration_lock,
+            *(keys.namespace + name for name in epoch_and_features.KEYS),
             *(keys.epoch, keys.announced_features, keys.heartbeats, keys.restore_hold, keys.clock),
             *(
                 keys.pending_wakeup,
@@ -43,7 +48,7 @@ class KeySelection:
 
     def is_ours(self, name: str) -> bool:
         """Return whether a key belongs to dts, in this namespace."""
-        return self._space.read(name).kind is not KeyKind.FOREIGN
+        return self._space.read(name).kind is not KeyKind.FOREIGN or name in self._of_earlier_formats
 
     def is_data(self, name: str) -> bool:
         """Return whether a key of dts still means something when all processes of its system are gone."""

@@ -22,7 +22,7 @@ _END_TERM = """
 if redis.call('HGET', KEYS[1], 'candidate') == ARGV[1] then redis.call('HSET', KEYS[1], 'until', 0) end
 """
 _PROPOSE_BROKERS = """
--- KEYS  1 server:brokers  2 leader:epoch  3 restore:holds
+-- KEYS  1 server:brokers  2 scheduler:epoch  3 restore:holds
 -- ARGV  1 this server  2 its brokers  3 the hold to record, then all servers
 redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])
 redis.call('HSETNX', KEYS[1], '*', ARGV[2])

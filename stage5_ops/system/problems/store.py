@@ -136,7 +136,7 @@ class ProblemStore:
         messages = [[name, *chain(*fields.items())] for name, fields in notifications.items()]
         over = [SILENCE + problem_id for problem_id in scan.silences if not scan.silenced_until(problem_id)]
         names = self._notifications
-        keys = [self._keys.problems, names.notifications_due_0_6, names.notifications, names.notification_prefix]
+        keys = [self._keys.problems, names.notifications_due, names.notifications, names.notification_prefix]
         args: list[Any] = [scan.version, stored, milliseconds(RETENTION), json.dumps(messages, ensure_ascii=False)]
         return Answer(self._scripts.call("record_problems", by, keys, [*args, *over]))
 

@@ -98,7 +98,7 @@ def test_commands_of_an_older_term_are_refused(redis: Redis, driver: TaskDriver)
     assert driver.store.history(first)[-1]["epoch"] == big
     assert driver.store.history(first)[-1]["why"] == {"strategy": "random"}
     assert driver.store.assign([Assignment(second, AGENT, BOOT)], "old leader", big - 1) == [(Answer.FENCED, 0)]
-    assert redis.get("leader:epoch") == str(big)
+    assert redis.get("scheduler:epoch") == str(big)
 
 
 def test_an_id_without_a_task_is_removed_from_the_queue(redis: Redis, driver: TaskDriver) -> None:

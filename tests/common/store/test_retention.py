@@ -35,7 +35,7 @@ def test_nothing_of_a_task_is_left_after_its_retention(status: Status, redis: Re
         "agent:agent-1",
         "agents:known",
         "agents:seen",
-        "leader:epoch",
+        "scheduler:epoch",
         "bell:pending",
     }
     (submitted,) = driver.store.submit([Submission.of(content="false", request_id="r")], "tester", driver.ids)

@@ -170,7 +170,7 @@ def test_in_a_pipe_a_long_reason_is_shown_once_in_each_section(capsys: pytest.Ca
 
 
 def test_without_the_brokers_of_the_server_no_scheduler_is_said_to_be_missing(doctor: Doctor, redis: Redis) -> None:
-    redis.set("leader:epoch", 1)
+    redis.set("scheduler:epoch", 1)
     assert rows(doctor())["scheduler"][0] == "bad"
     redis.hset("server:brokers", "*", "ZooKeeper at /dts and Kafka")
     report = rows(doctor())

@@ -23,7 +23,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import own_schedule, why_id_is_taken
 from stage5_ops.automation.jobs.parameter_uses import type_of
 from stage5_ops.automation.jobs.parameters import Parameter
-from stage5_ops.automation.jobs.protection import NAMED, current_job
+from stage5_ops.automation.jobs.protection import NAMED
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run, why_not_on_each
 from stage5_ops.automation.jobs.references.step_types import check_default, check_inner_steps, why_values_misfit
@@ -58,7 +58,7 @@ def stored_jobs(store: TaskStore) -> Lookup:
 
     @cache
     def lookup(job_id: str) -> Revision | None:
-        stored = current_job(store, job_id)
+        stored = JobStore(store).get(job_id)
         return stored.current if stored else None
 
     return lookup

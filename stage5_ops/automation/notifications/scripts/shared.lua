@@ -108,19 +108,18 @@ local function let_approvals_pass(id, most)
   end
 end
 
--- Moves a project's new notifications to their queues, oldest first. All releases put them into the sets `due`.
+-- Moves a project's new notifications to their queues, oldest first.
 local function enqueue_new(project)
   local new = {}
-  for _, set in ipairs(project == 'default' and { 'due', 'due:0.3', 'due:0.6' } or { 'due:of:' .. project }) do
-    local found = redis.call('ZRANGE', base .. set, 0, -1, 'WITHSCORES')
-    for i = 1, #found, 2 do
-      local state, created, queue = hmget(prefix .. found[i], 'state', 'createdAt', 'queue')
-      if state == 'waiting' and not queue then
-        new[#new + 1] = { id = found[i], due_at = found[i + 1], order = (created or '') .. found[i] }
-      end
+  local due = base .. (project == 'default' and 'due' or 'due:of:' .. project)
+  local found = redis.call('ZRANGE', due, 0, -1, 'WITHSCORES')
+  for i = 1, #found, 2 do
+    local state, created, queue = hmget(prefix .. found[i], 'state', 'createdAt', 'queue')
+    if state == 'waiting' and not queue then
+      new[#new + 1] = { id = found[i], due_at = found[i + 1], order = (created or '') .. found[i] }
     end
-    redis.call('DEL', base .. set)
   end
+  redis.call('DEL', due)
   redis.call('SREM', base .. 'projects', project)
   table.sort(new, function(a, b) return a.order < b.order end)
   for _, notification in ipairs(new) do

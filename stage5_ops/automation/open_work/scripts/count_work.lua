@@ -7,7 +7,7 @@ local jobs = { unpack(ARGV, 3) }
 local function count(job, list)
   local key = space .. 'work:' .. job
   local listed = redis.call('ZCARD', key .. ':' .. list)
-  -- Work that a newer run or an earlier release has done stays listed until catch_up.lua removes it.
+  -- Work that a newer run or an earlier release has done stays listed until clean_up.lua removes it.
   for done = 0, listed - 1 do
     local id = redis.call('ZRANGE', key .. ':' .. list, done, done)[1]
     -- An earlier release can open work without removing it from the other list.

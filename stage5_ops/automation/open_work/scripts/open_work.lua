@@ -446,7 +446,7 @@ local function on_end(task, status)
   end
 end
 
--- Checks an entry of works:unfinished. A process of an earlier release may have ended its run, or its job may be gone.
+-- Removes an entry of works:unfinished if its job is gone or its run has ended, and records such an end.
 local function check_entry(entry)
   local run = read_run(string.match(entry, '%S+$'))
   local status = run and end_of(run.name)
@@ -459,7 +459,7 @@ local function check_entry(entry)
 end
 
 -- Records the successes of a job that processes of an earlier release have both started and ended.
-local function check_job(job)
+local function record_untracked_successes(job)
   local names = {}
   for _, run in ipairs(untracked_runs(job)) do
     names[#names + 1] = run.name
@@ -472,12 +472,10 @@ local function check_job(job)
       finish(name, 'SUCCESS')
     end
   end
-  sweep(job, 'open')
-  sweep(job, 'undone')
 end
 
 return {
   state = state, watch = watch, on_create = on_create, on_create_workflow = on_create_workflow, on_start = on_start,
-  on_retry = on_retry, on_end = on_end, check_entry = check_entry, check_job = check_job,
-  record_if_cancelled = record_if_cancelled,
+  on_retry = on_retry, on_end = on_end, check_entry = check_entry, sweep = sweep,
+  record_if_cancelled = record_if_cancelled, record_untracked_successes = record_untracked_successes,
 }

@@ -24,11 +24,12 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.jobs.protection import Protection, current_job
+from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import filled_in, find
 from stage5_ops.automation.jobs.repeats import NewRun, Repeats
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
+from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.reruns.from_step.old_run import OldRun, OldStep, name_of_run
 from stage5_ops.base.runs import RunRef
 
@@ -53,7 +54,7 @@ class Rerun:
         self.old = old
         self.steps = sorted(set(steps))
         job_id = old.stored.job_id
-        stored = current_job(store, job_id)
+        stored = JobStore(store).get(job_id)
         if not (stored and stored.job.workflow) or Names(store).project(job_id) != old.stored.project:
             english = "the job {} was removed, has moved to another project, or has no steps any more"
             raise InvalidWorkflow(phrase("rerun.job-gone", english, job_id))

@@ -20,7 +20,7 @@ local function reset_timers(from, lock)
   Clock.shorten(space .. 'apply:lock', Clock.SMALL_STEP)
   Clock.make_due(space .. 'archive:failed', Time.now)
   Clock.make_due(space .. 'late:watched', from - Clock.SMALL_STEP, 3 * Clock.SMALL_STEP)
-  local queues = { 'due', 'due:0.3', 'due:0.6' }
+  local queues = { 'due' }
   for _, project in ipairs(redis.call('SMEMBERS', space .. 'notifications:projects')) do
     queues[#queues + 1] = 'due:of:' .. project
   end

@@ -9,10 +9,12 @@ from functools import partial
 from typing import IO
 
 from common.domain.batches import batches
+from common.store.tasks import TaskStore
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.objects import DamagedObject, MissingObject, ObjectStore, StoredOutput, read_output
 from stage5_ops.history.archive.objects.names import LASTING
 from stage5_ops.history.archive.opening import Archive
+from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.archive.sql import dump
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask, ArchivedWorkflow, AuditRecord
 from stage5_ops.history.archive.sql.search.excerpts import excerpt_of
@@ -31,6 +33,10 @@ class ArchiveRestore:
     def __init__(self, archive: Archive, progress: Progress, advice: str = ADVICE) -> None:
         self._archive, self._tables, self._progress = archive, archive.tables, progress
         self._advice = advice
+
+    def reading_store(self, store: TaskStore) -> TaskStore:
+        """Return the same store, which also reads this archive."""
+        return ArchivedStore(store.redis, store.keys, archive=self._archive)
 
     def check(self, interrupted: str) -> None:
         """Raise TargetInUse if it has data, unless its id is `interrupted`, that of an unfinished restore."""

@@ -22,7 +22,7 @@ def first_due_schedule(store: TaskStore) -> tuple[str, float] | None:
 def first_due_message(store: TaskStore) -> tuple[str, float] | None:
     """Return the same for new messages about problems, or else for the queues of the server's receivers."""
     keys = NotificationKeys(store.keys)
-    return _first_due(store, keys.notifications_due_0_6) or _first_due(store, keys.next_prefix + DEFAULT_PROJECT)
+    return _first_due(store, keys.notifications_due) or _first_due(store, keys.next_prefix + DEFAULT_PROJECT)
 
 
 def _first_due(store: TaskStore, key: str) -> tuple[str, float] | None:

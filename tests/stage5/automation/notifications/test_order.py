@@ -239,8 +239,8 @@ def test_tests_and_problems_get_the_next_free_sender(
         store.delivered(taken["id"], "sent", "sender")
 
 
-@pytest.mark.parametrize("due", ["due", "due:0.3", "due:0.6", "due:of:shop"])
-def test_messages_of_an_older_manager_are_sent_once_and_in_order(
+@pytest.mark.parametrize("due", ["due", "due:of:shop"])
+def test_messages_that_are_in_no_queue_yet_are_sent_once_and_in_order(
     harness: NotificationHarness, receiver: WebhookReceiver, due: str
 ) -> None:
     redis, project = harness.redis, due.partition(":of:")[2]
@@ -251,7 +251,7 @@ def test_messages_of_an_older_manager_are_sent_once_and_in_order(
             redis.hset(f"notification:{event}", name, value)
         redis.zadd(f"notifications:{due}", {event: (harness.now + wait) * 1000})
     harness.notifies()
-    # The older manager was still sending two of them. One has arrived, and it puts the other back.
+    # An entry for a message that has its queue already changes nothing.
     redis.hset("notification:late", "state", "sent")
     redis.zadd(f"notifications:{due}", {"failed": harness.now * 1000})
     harness.notifies(HELD)

@@ -16,6 +16,7 @@ from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
 from tests.stage5.console.sample_schedules import failed
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
+from tests.support.migrations import migrate
 
 pytestmark = pytest.mark.long
 
@@ -72,6 +73,7 @@ def test_a_success_that_an_old_process_stores_counts_at_once(nights: Nights, cre
     end_like_an_old_process(nights, nights.run("pay", day=MONDAY), ok=True, created_it=created_it)
     assert nights.owed() == []
     assert nights.done_by(run) == "pay#2"
+    migrate(nights.store)
     OpenWorkScan(nights.store).step()
     assert not nights.redis.exists("works:open", "works:unfinished")
 
@@ -80,7 +82,7 @@ def test_failures_from_before_the_upgrade_open_nothing(nights: Nights) -> None:
     nights.nightly("pay", params=DAY)
     end_like_an_old_process(nights, nights.fire("pay", MONDAY), ok=False, created_it=True)
     end_like_an_old_process(nights, nights.fire("pay", TUESDAY), ok=False, created_it=False)
-    OpenWorkScan(nights.store).step()
+    migrate(nights.store)
     assert nights.owed() == [f"pay {TUESDAY}"]
 
 

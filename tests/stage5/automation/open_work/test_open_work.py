@@ -167,7 +167,7 @@ def test_a_removed_job_leaves_no_work(nights: Nights) -> None:
     unfinished = nights.fire("pay", TUESDAY)
     nights.jobs.delete_job("pay", ANN, admin=True)
     nights.finish(unfinished, ok=False)
-    OpenWorkStore(nights.store).catch_up(0)
+    OpenWorkStore(nights.store).clean_up(0)
     assert nights.redis.keys("work*") == []
 
 

@@ -20,7 +20,7 @@ from stage5_ops.hosting.backup.commands import resume
 from stage5_ops.hosting.backup.store.records import ITEMS, PART
 from tests.support.task_driver import TaskDriver
 
-OF_THE_RESTORE = {"restore:hold", "leader:epoch", "audit"}
+OF_THE_RESTORE = {"restore:hold", "scheduler:epoch", "store:format", "features:used", "audit"}
 HOSTED = [word for name in ("SYNC", "PSYNC", "REPLCONF", "BGSAVE") for word in ("--rename-command", name, "")]
 _READ = {
     "string": ("GET",),

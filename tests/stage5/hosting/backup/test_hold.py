@@ -33,7 +33,7 @@ def held(source: RedisProcess, target: RedisProcess, file: Path) -> TaskStore:
     NotificationStore(driver.store).notice("", Outcome((), {"n": due}), "tester")
     source.client().zadd("schedules:next", {"nightly": 1})
     source.client().zadd("tasks:SUCCESS", {"old": 1})
-    source.client().set("leader:epoch", 1_800_000_000_000_000)
+    source.client().set("scheduler:epoch", 1_800_000_000_000_000)
     dts("backup", file, "--redis-url", source.url)
     dts("restore", file, "--redis-url", target.url)
     return driver_on(target.client()).store

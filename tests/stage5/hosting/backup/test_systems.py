@@ -15,8 +15,8 @@ from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support.journal import Journal
 from tests.support.servers import RedisProcess
 from tests.support.shared_stage import stage_on_shared_servers
+from tests.upgrade.busy import goes_on, load
 from tests.upgrade.conftest import SETTINGS, SourceOf
-from tests.upgrade.test_rolling import goes_on, load
 
 pytestmark = pytest.mark.long
 

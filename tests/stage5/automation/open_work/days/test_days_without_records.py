@@ -6,10 +6,11 @@ import pytest
 
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.gaps.restore import mark_unknown_days
-from stage5_ops.automation.gaps.services import LeftOutScan, OpenWorkScan
+from stage5_ops.automation.gaps.services import LeftOutScan
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.days.june import MAY, YESTERDAY, June, june
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, SAME_DAY
+from tests.support.migrations import migrate
 
 pytestmark = pytest.mark.long
 
@@ -118,7 +119,7 @@ def test_a_job_that_has_lost_records_says_so_and_keeps_its_open_days(month: June
     assert month.row("export") == ["no-record dropped", "open failed", "done"]
 
 
-def test_the_records_of_an_earlier_release_appear_once_a_task_manager_has_started(month: June) -> None:
+def test_the_records_of_an_earlier_release_appear_after_the_migration(month: June) -> None:
     month.nightly("pay", params=YESTERDAY, schedule=NIGHTLY | {"catchUp": "none"})
     month.succeed("pay", 2)
     month.finish(month.run("pay", day=june(2)))
@@ -133,7 +134,7 @@ def test_the_records_of_an_earlier_release_appear_once_a_task_manager_has_starte
     month.redis.hset("works:dated", "deleted", "")
     month.redis.hset(month.keys.restore_hold, mapping={"since": MAY, "backupAt": MAY})
 
-    OpenWorkScan(month.store).step()
+    migrate(month.store)
 
     assert month.table()["total"] == 1
     assert month.row("pay", 4) == ["done", "done", "open failed", "no-record not-recorded"]

@@ -1,13 +1,15 @@
-"""Finds the day of open work that release 0.22.0 has identified by its time, and earlier ones not at all.
+"""A part of format 6: finds the day of open work that releases up to 0.22.0 have identified by its time, if at all.
 
-That concerns workflows which get their date only in their steps (jobs/step_days.py).
+That concerns workflows which get their date only in their steps (automation/jobs/step_days.py).
 """
 
-from collections.abc import Iterator
+import json
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from common.domain.errors import Rejected
 from common.domain.status import Status
+from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.references.checks import stored_jobs
@@ -15,33 +17,40 @@ from stage5_ops.automation.jobs.step_days import Lookup, job_step_day, scheduled
 from stage5_ops.automation.open_work.model import OpenWork, is_certain
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.runs import Run
-from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 
 SEARCHED_RUNS = 100
 
 
-def note_old_days(store: TaskStore) -> None:
+def note_step_days(store: TaskStore, progress: Callable[[str], object]) -> None:
     """Let new runs find such work, and settle what manual runs have done already. Raises Unavailable."""
     works = OpenWorkStore(store)
     lookup = stored_jobs(store)
     job_ids = works.job_ids(all_reasons=True)
     for job_id, rule in zip(job_ids, works.rules(job_ids), strict=True):
         if rule["repair"] == "all" and rule["because"] in ("step", "declared") and not rule["days"]:
-            # The next scan tries again.
-            with suppress(Rejected, ArchiveUnavailable):
+            progress(f"the days of {job_id}")
+            # A definition that can't be read has no days.
+            with suppress(Rejected):
                 _note_job(store, lookup, job_id)
 
 
 def _note_job(store: TaskStore, lookup: Lookup, job_id: str) -> None:
-    works = OpenWorkStore(store)
-    old = [(work, day) for work in works.without_step_day(job_id) if (day := _planned_day(store, lookup, work))]
+    without_day = OpenWorkStore(store).without_step_day(job_id)
+    old = [(work, day) for work in without_day if (day := _planned_day(store, lookup, work))]
     manual = list(_manual_days(store, lookup, job_id)) if old else []
     # The first entry of a day stands for the others, so that is its newest failure.
     old.sort(key=lambda pair: (is_certain(pair[0]), pair[0]["plannedAt"]), reverse=True)
     for work, day in old:
         alike = (run for run, its_day in manual if its_day == day and run.params == work["params"])
-        works.note_step_day(work, day, next(alike, None))
+        _note_day(store, work, day, next(alike, None))
+
+
+def _note_day(store: TaskStore, work: OpenWork, day: str, success: Run | None) -> None:
+    """Give open work its day, and the manual run that has done that day."""
+    done = {"run": success.ref.member, "number": success.number, "began": success.created_at} if success else {}
+    scripts = Scripts(store.redis, store.keys, "stage5_ops.migrations.scripts")
+    scripts.call("note_step_day", "", [], [work["jobId"], work["workId"], day, json.dumps(done)])
 
 
 def _planned_day(store: TaskStore, lookup: Lookup, work: OpenWork) -> str:

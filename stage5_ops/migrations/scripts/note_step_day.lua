@@ -1,6 +1,7 @@
 -- note_step_day: lets the runs for a day find its open work, which release 0.22.0 or earlier has not recorded by day.
 -- Returns OK; NOT_FOUND: the work is not open, or has its day already
 local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+local Tools = require 'lib.tools'
 local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
 local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
@@ -17,6 +18,7 @@ local of_day = WorkIds.id_at(owner, open.params, day)
 if of_day == id then
   return 'NOT_FOUND'
 end
+Tools.allow_when_full()
 local has_own = WorkIds.has_record(owner, of_day)
 if not has_own then
   redis.call('HSETNX', space .. 'work:' .. job, 'same:' .. of_day, id)

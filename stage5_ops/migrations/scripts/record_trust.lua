@@ -1,4 +1,6 @@
--- decide_trust: stores for the jobs of earlier releases whether they are trusted, unless that is known by now.
+-- record_trust: stores for jobs whether they are trusted.
+-- Returns OK
+local Tools = require 'lib.tools'
 
 -- A request is the hash of a job, and its digest if it is trusted, else ''.
 local count = #KEYS - 7
@@ -6,9 +8,9 @@ local function request(n)
   return KEYS[7 + n], ARGV[2 + n]
 end
 
+Tools.allow_when_full()
 for n = 1, count do
   local job, trusted = request(n)
-  if hmget(job, 'revision') then
-    redis.call('HSETNX', job, 'trusted', trusted)
-  end
+  redis.call('HSETNX', job, 'trusted', trusted)
 end
+return 'OK'

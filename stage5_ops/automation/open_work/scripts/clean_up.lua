@@ -1,4 +1,5 @@
--- catch_up: records the ends of runs that processes of an earlier release have stored. Each call checks one batch.
+-- clean_up: forgets the runs of removed jobs, and the open work that a changed `repair` has settled. Each call checks
+-- one batch.
 -- Returns OK
 local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 
@@ -15,7 +16,8 @@ for _, entry in ipairs(batch_of(space .. 'works:unfinished', 200)) do
 end
 for _, list in ipairs({ 'works:open', 'works:undone' }) do
   for _, job in ipairs(batch_of(space .. list, 10)) do
-    OpenWork.check_job(job)
+    OpenWork.sweep(job, 'open')
+    OpenWork.sweep(job, 'undone')
   end
 end
 return 'OK'

@@ -1,0 +1,1 @@
+"""The migrations of the store, one in each file. ../catalog.py has their order."""
