@@ -50,9 +50,12 @@ def main(stage: int, tasks: int, slots: int, against: str | None) -> None:
 
         click.echo(f"\nAt {against}:")
         with tempfile.TemporaryDirectory() as folder:
-            env = os.environ | {"PYTHONPATH": str(unpack(against, Path(folder)))}
+            # The commit runs its own copy of this file, which fits its names and signatures.
+            source = unpack(against, Path(folder))
+            script = source / "benchmarks/process_instructions.py"
+            env = os.environ | {"PYTHONPATH": str(source)}
             options = [f"--stage={stage}", f"--tasks={tasks}", f"--slots={slots}"]
-            subprocess.run([sys.executable, "-P", __file__, *options], env=env, check=True)
+            subprocess.run([sys.executable, "-P", script, *options], env=env, check=True)
 
 
 def _count(stage: int, tasks: int, slots: int, folder: Path) -> dict[str, int]:
