@@ -167,6 +167,11 @@ def test_an_unknown_path_returns_a_problem(api: ApiClient, method: str, path: st
         assert answer.headers["Allow"]
 
 
+def test_a_missing_route_is_told_apart_from_a_missing_task(api: ApiClient) -> None:
+    assert "may need a newer server" in api("GET", "/api/v1/future").json["detail"]
+    assert "server" not in api("GET", "/api/v1/tasks/missing").json["detail"]
+
+
 @pytest.mark.parametrize("content_type", ["", "text/plain", "application/x-www-form-urlencoded", "application/jsonp"])
 def test_a_body_of_another_type_is_refused(api: ApiClient, content_type: str) -> None:
     answer = api("POST", TASKS, b'{"content": "x"}', {"Content-Type": content_type})

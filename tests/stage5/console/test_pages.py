@@ -133,6 +133,7 @@ def test_an_unknown_path_returns_a_page_for_browsers_and_a_problem_for_programs(
     assert (page.status, "<h1>Page not found</h1>" in page.text) == (404, True)
     assert browser.get("/tasks/none").status == 404
     program = browser.get("/api/v1/nowhere", Accept="*/*")
+    assert "may need a newer server" in program.text
     assert program.headers["Content-Type"] == "application/problem+json"
 
 

@@ -183,6 +183,7 @@ ENDINGS: list[tuple[BaseException, ExitCode, str]] = [
     (DtsError("text with \x1b[2J"), ExitCode.USAGE, r"text with \x1b[2J."),
     (KeyboardInterrupt(), ExitCode.INTERRUPTED, ""),
     (ZeroDivisionError("1/0"), ExitCode.BUG, "Traceback"),
+    (KeyError("nextCursor"), ExitCode.BUG, "If the server is older than this command, upgrade the server."),
 ]
 
 

@@ -10,6 +10,7 @@ from click.testing import Result
 from common.domain.errors import Unanswered
 from common.features.schedules.requests import ApiSchedules
 from common.store.leases import Leases
+from dts_client.http import Refused
 from dts_tools.cli.commands import schedule_storing
 from dts_tools.output.exit_codes import ExitCode
 from tests.tools.cli.conftest import Dts
@@ -149,12 +150,11 @@ def test_a_refused_schedule_stops_its_batch_and_those_before_it_are_reported(dts
 
 
 @pytest.mark.parametrize("dts", ["api"], indirect=True)
-def test_a_server_without_batches_gets_one_request_for_each_schedule(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
-    def unknown(client: Any, *_: object) -> Any:
-        return client.http.ask("POST", "/api/v1/schedules:unknown", {})
+def test_a_batch_that_is_too_large_is_sent_one_by_one(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise Refused({"code": "TOO_LARGE"}, 413)
 
-    monkeypatch.setattr(ApiSchedules, "put_schedules", unknown)
-    monkeypatch.setattr(ApiSchedules, "delete_schedules", unknown)
+    monkeypatch.setattr(ApiSchedules, "put_schedules", refuse)
     assert list(answers(imported(dts, CRONTAB, "--source", "db1")).values()) == 3 * ["created"]
     imported(dts, "0 3 * * * /opt/report\n", "--source", "db1", "--prune")
     assert list(stored(dts)) == ["report"]
