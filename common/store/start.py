@@ -31,7 +31,7 @@ MAX_BYTES_PER_DEPENDENCY = 65_536
 MAX_DEPENDENCY_BYTES_PER_TASK = 1_048_576
 """How many bytes of output `Task.needed` has from all dependencies together.
 
-For $TASK_NEEDS, an agent reads the whole output if this one is shortened.
+Executors that run without a store write this output to $TASK_NEEDS. Agents read the whole output.
 """
 MAX_DEPENDENCY_BYTES_PER_CALL = 64 * 1_048_576
 """How many bytes of output from dependencies are added, in total, to the tasks that one call starts."""

@@ -167,5 +167,6 @@ def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
     if "secrets" in known:
         # Such an agent gets its tasks from a task-manager, which adds the shared values.
         known.add(SHARED)
-    # A direct agent reads the results of needed tasks itself, and those of 0.5.0 would withhold none.
+    # A direct agent reads the results of needed tasks itself. Unless its lease names these kinds, it may be a
+    # custom agent that would withhold none.
     return refused | ({WITHHELD, SHARED} - known)

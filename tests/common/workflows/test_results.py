@@ -127,7 +127,7 @@ def test_a_step_that_does_not_read_a_cut_output_gives_its_run_no_warning(flow: W
     assert not run(flow, tmp_path)[0].warnings
 
 
-def test_older_agents_get_whole_lines_after_a_mark(flow: WorkflowHarness) -> None:
+def test_a_shortened_output_has_whole_lines_after_a_mark(flow: WorkflowHarness) -> None:
     start(flow, "true")
     flow.ends("a", output=LINES)
     mark, _, rest = take_b(flow).needed[0].output.decode().partition("\n")
