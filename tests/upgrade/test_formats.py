@@ -60,24 +60,24 @@ def test_a_store(release: str, own_redis: OwnRedis, source_of: SourceOf, tmp_pat
 def fill(server: ServerProcess, *, has_jobs: bool) -> None:
     """It sends plain requests, because today's client needs a server of its own release."""
     with server.client() as client:
-        ask = client.http.ask
-        ask("POST", "/tasks", {"taskId": "ended", "content": "echo old"})
-        ask("PUT", "/schedules/yearly", {"cron": "0 0 1 1 *", "task": {"content": "true"}})
+        ask = client._http.ask
+        ask("POST", "/api/v1/tasks", {"taskId": "ended", "content": "echo old"})
+        ask("PUT", "/api/v1/schedules/yearly", {"cron": "0 0 1 1 *", "task": {"content": "true"}})
         if has_jobs:
-            ask("PUT", "/jobs/report", {"task": {"content": "echo report"}})
-            ask("POST", "/jobs/report/runs", {})
-        until(lambda: {task["status"] for task in ask("GET", "/tasks")["tasks"]} == {"SUCCESS"}, within=60)
-        ask("POST", "/tasks", {"taskId": "delayed", "content": "echo later", "delay": 86_400})
+            ask("PUT", "/api/v1/jobs/report", {"task": {"content": "echo report"}})
+            ask("POST", "/api/v1/jobs/report/runs", {})
+        until(lambda: {task["status"] for task in ask("GET", "/api/v1/tasks")["tasks"]} == {"SUCCESS"}, within=60)
+        ask("POST", "/api/v1/tasks", {"taskId": "delayed", "content": "echo later", "delay": 86_400})
 
 
 def read(client: Client, *, has_jobs: bool) -> dict[str, Any]:
     """Return what a user sees of that."""
-    ask = client.http.ask
+    ask = client._http.ask
     return {
-        "tasks": sorted((task["taskId"], task["status"]) for task in ask("GET", "/tasks")["tasks"]),
-        "result": ask("GET", "/tasks/ended")["result"],
-        "schedules": [(one["scheduleId"], one["cron"]) for one in ask("GET", "/schedules")["schedules"]],
-        "jobs": [(job["jobId"], job["revision"]) for job in ask("GET", "/jobs")["jobs"]] if has_jobs else [],
+        "tasks": sorted((task["taskId"], task["status"]) for task in ask("GET", "/api/v1/tasks")["tasks"]),
+        "result": ask("GET", "/api/v1/tasks/ended")["result"],
+        "schedules": [(one["scheduleId"], one["cron"]) for one in ask("GET", "/api/v1/schedules")["schedules"]],
+        "jobs": [(job["jobId"], job["revision"]) for job in ask("GET", "/api/v1/jobs")["jobs"]] if has_jobs else [],
     }
 
 

@@ -11,6 +11,7 @@ from stage5_ops.base.data_directory import DataDirectory
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.upgrade.conftest import SourceOf
+from tests.upgrade.old_servers import start_run
 
 JOBS = """
 calendars: {days: {}}
@@ -31,7 +32,7 @@ def test_jobs_of_0_7_1_work_unchanged_and_then_in_their_project(source_of: Sourc
     (files / "export.sh").write_text('test "$PASSWORD" = not-a-real-one')
 
     def export(client: Client) -> str:
-        run = client.wait_for_run(client.run_job("billing-export"), 120)
+        run = client.wait_for_run(start_run(client, "billing-export"), 120)
         assert run.status == Status.SUCCESS
         return run.run_id
 

@@ -9,6 +9,7 @@ import pytest
 from dts_client import Client, MistakeWarning
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.upgrade.conftest import SourceOf
+from tests.upgrade.old_servers import start_run
 
 pytestmark = pytest.mark.long
 
@@ -69,7 +70,7 @@ def outcome(client: Client, task_id: str) -> tuple[str, list[str]]:
 
 
 def run(client: Client, name: str) -> tuple[str, list[str]]:
-    return outcome(client, client.run_job(name).run_id)
+    return outcome(client, start_run(client, name))
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,7 @@ from dts_client import Client
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 from tests.upgrade.conftest import SourceOf
+from tests.upgrade.old_servers import start_run
 
 RELEASE = {"tasks": {"deploy": {"job": "shop-install", "onEach": True, "approval": True}}}
 
@@ -28,7 +29,7 @@ def test_the_release_keeps_its_revision_and_its_turn_and_a_command_goes_on(sourc
             token = admin.create_token("lead", "admin", projects=["shop"])["token"]
         with Client(site.url, token) as lead:
             store_jobs(lead, 1)
-            first = lead.run_job("shop-release", request_id="first").run_id
+            first = start_run(lead, "shop-release", requestId="first")
             command = f"echo started >>{starts}; until test -e {installed}; do sleep 0.1; done"
             running = lead.submit(command, on_agent_lost="wait").task_id
             until(lambda: starts.exists() and list(lead.approvals()), within=60)
