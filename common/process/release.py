@@ -8,7 +8,7 @@ DISTRIBUTION = "dts-scheduler"
 
 @cache
 def release() -> str:
-    """The installed version, like 0.1.0; 0 where dts runs from its source without being installed."""
+    """The installed version, like 0.26.0; 0 where dts runs from its source without being installed."""
     from importlib.metadata import PackageNotFoundError, version
 
     try:

@@ -10,7 +10,6 @@ if TYPE_CHECKING:
     from common.domain.task import Task
 
 AnyTask: TypeAlias = "Task | ApiTask"
-_MISSING_IN_0_1 = {"outputEncoding": ""}
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +21,7 @@ class ApiTask(client.Task):
     @classmethod
     def of(cls, document: Mapping[str, Any]) -> Self:
         """Read the API's answer. Raises Unanswered if it is not a task."""
-        task = client.task_of({**_MISSING_IN_0_1, **document})
+        task = client.task_of(document)
         shown = {name: value for name, value in document.items() if name != "logs"}
         return cls(**{one.name: getattr(task, one.name) for one in fields(task)}, document=shown)
 

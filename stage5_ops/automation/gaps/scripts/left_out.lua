@@ -80,7 +80,7 @@ local function note_time(job, schedule_id, time, pause_id)
     note = { schedule = schedule_id, timetable = timetable_of(hmget(schedule, 'spec')), first = time, last = time }
     note.zone = zone
     note.pause = pause_of(job, (string.gsub(time, 'Z$', '.000Z'))) or {}
-    -- It decides the days (gaps.lua). Release 0.22.0 can't read a note with further fields, except in `pause`.
+    -- It decides the days (gaps.lua). Stored notes have it in `pause`.
     note.pause.basis = basis or nil
   elseif time > note.last then
     note.last = time
