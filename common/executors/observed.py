@@ -3,7 +3,7 @@
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task import TaskSpec
-from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, attempt_warning
+from common.text.attempt_warnings import BACKGROUND_KILLED, attempt_warning
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning, drops_arguments
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import shell_and_script
@@ -18,14 +18,6 @@ def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
     if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
         return result
     return _warn_if_successful(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
-
-
-def with_shell_error(result: Result, spec: TaskSpec, error: str) -> Result:
-    """Return the result with a warning about an `error` that the shell printed, unless the task opts out of that."""
-    # A script can turn a kind of warning off with a `dts:` comment. `ignored` returns those kinds.
-    if not error or Kind.SHELL_ERROR in ignored(spec.content):
-        return result
-    return _warn_if_successful(result, spec, SHELL_ERROR, error)
 
 
 def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:

@@ -2,18 +2,32 @@
 
 import re
 import shutil
+import signal
 from dataclasses import replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Output
-from common.domain.result import Reason, Result, signal_name
+from common.domain.result import Reason, Result, failure, signal_name
 from common.domain.task import Task, TaskSpec
-from common.executors.commands import CommandRunner, inherited_environment, script_file_name
+from common.executors.commands import DEFAULT_PATH, CommandRunner, inherited_environment
 from common.executors.context import ExecutorContext
-from common.executors.observed import with_dropped_arguments, with_shell_error
-from common.executors.shell_errors import ShellErrorWatch
+from common.executors.observed import with_dropped_arguments
 from common.text.decoding import interpreter_of, normalize_script
 
+STRICT_OPTIONS = ("--norc", "-e", "-o", "pipefail", "-O", "inherit_errexit")
+"""These make bash stop at the first command that fails, also in a pipe or in `$(…)`.
+
+Without `--norc`, bash reads ~/.bashrc if it seems to have been started by ssh.
+"""
+_NO_BASH = (
+    "bash is not installed on this agent, and a command without a first line `#!` runs in bash. "
+    "Install bash there, or begin the command with the line `#!/bin/sh -e`"
+)
+_BROKEN_PIPE_CODE = 128 + signal.SIGPIPE
+_BROKEN_PIPE_HINT = (
+    "a command in a pipe was ended by SIGPIPE, because the next one, like `head` or `grep -q`, had stopped reading. "
+    "If that is intended, write `{ COMMAND || test $? = 141; } | head`"
+)
 _EXIT_CODE_HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "
     "that is not mounted noexec?",
@@ -30,38 +44,42 @@ _SCRIPT_SUFFIXES = (".sh", ".bash", ".py", ".pl", ".rb")
 
 
 class ShellExecutor:
-    """Runs a task's content: a line by `sh -c`, a script by the interpreter in its first line, a list without a shell.
+    """Runs a task's content: text by the interpreter in its first line or else by bash, and a list without a shell.
 
     Arguments are available as `$1`, `$2` …, or are appended to a list.
     """
 
     def __init__(self, context: ExecutorContext) -> None:
         self._commands = CommandRunner(context)
-        # Search the agent's PATH, because a task may set a PATH without `sh`, or with another `sh`.
-        self._sh = shutil.which("sh", path=inherited_environment(context)["PATH"]) or "/bin/sh"
+        # The system's directories come first, because sandboxes and other users may not see the rest of the PATH.
+        self._search_path = f"{DEFAULT_PATH}:{inherited_environment(context)['PATH']}"
+        self._bash: str | None = None
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         """Run the task's argument list, script or command line, and block until it has ended."""
         spec = task.spec
-        # Each `watch` passes the output on and keeps the shell's first error, for a warning if the task still succeeds.
         if not isinstance(spec.content, str):
-            watch = ShellErrorWatch(output, spec)
-            result = self._commands.run(task, [*spec.content, *spec.args], cancelled, watch)
-            return with_shell_error(result, spec, watch.error)
+            return self._commands.run(task, [*spec.content, *spec.args], cancelled, output)
         text = normalize_script(spec.content)
-        interpreter = interpreter_of(text)
-        is_script = interpreter or spec.script_encoding or "\n" in text.strip()
+        own_interpreter = interpreter_of(text)
+        interpreter = own_interpreter or self._strict_bash()
+        if not interpreter:
+            return failure(Reason.SPAWN_ERROR, _NO_BASH)
+        is_script = own_interpreter or spec.script_encoding or "\n" in text.strip()
         if is_script or len(text) > _MAX_COMMAND_LENGTH:
             script = text.encode(spec.script_encoding or "utf-8")
-            watch = ShellErrorWatch(output, spec, script_file_name(spec.name))
-            result = self._commands.run_script(task, interpreter or [self._sh], script, cancelled, watch)
+            result = self._commands.run_script(task, interpreter, script, cancelled, output)
         else:
-            watch = ShellErrorWatch(output, spec)
-            # The argument after the command becomes `$0`, so "sh" lets the task's arguments begin at `$1`.
-            result = self._commands.run(task, [self._sh, "-c", text, "sh", *spec.args], cancelled, watch)
-        result = with_shell_error(result, spec, watch.error)
+            # The argument after the command becomes `$0`, so "bash" lets the task's arguments begin at `$1`.
+            result = self._commands.run(task, [*interpreter, "-c", text, "bash", *spec.args], cancelled, output)
         result = with_dropped_arguments(result, spec)
         return _with_exit_code_hints(result, task)
+
+    def _strict_bash(self) -> list[str]:
+        """Return bash with its options, or an empty list if it is not installed. Installing it needs no restart."""
+        if not self._bash:
+            self._bash = shutil.which("bash", path=self._search_path)
+        return [self._bash, *STRICT_OPTIONS] if self._bash else []
 
 
 def _with_exit_code_hints(result: Result, task: Task) -> Result:
@@ -81,7 +99,9 @@ def _exit_code_hints(code: int, task: Task) -> list[str]:
     hints = []
     if code in _EXIT_CODE_HINTS:
         hints.append(_EXIT_CODE_HINTS[code])
-    if code in _SIGNAL_CODES:
+    if code == _BROKEN_PIPE_CODE:
+        hints.append(_BROKEN_PIPE_HINT)
+    elif code in _SIGNAL_CODES:
         hints.append(f"often: a command in the shell was ended by {signal_name(code - 128)}")
     if code == 127 and "\xa0" in spec.content:
         hints.append("the script has no-break spaces, as text from web pages does; replace them with ordinary ones")

@@ -5,23 +5,14 @@ from common.text.phrases import Phrase, phrase
 from common.text.syntax.ignores import Kind, with_ignore_advice, with_script_advice
 
 BACKGROUND_KILLED = "background-killed"
-SHELL_ERROR = "shell-error"
 _LONGEST_DETAIL = 300
 
 
 def attempt_warning(kind: str, detail: str, *, in_script: bool) -> Phrase:
-    """Return the message. `detail` names the killed programs, or is the shell's error. Only scripts have comments."""
+    """Return the message. `detail` names the killed programs. Only scripts have comments."""
     if len(detail) > _LONGEST_DETAIL:
         # What is left of a secret before three dots is masked too.
         detail = f"{detail[:_LONGEST_DETAIL]}..."
-    if kind == SHELL_ERROR:
-        english = (
-            "the shell reported an error and went on: `{}`. "
-            "Correct that command, or add 2>/dev/null if it may fail. "
-            "The commands of bash need a first line #!/bin/bash"
-        )
-        message = phrase("run-warning.shell-error", english, detail)
-        return _with_advice(message, Kind.SHELL_ERROR, in_script=in_script)
     english = (
         "these programs were still running when the task ended, and were killed: {}. "
         "Wait for each one (in a shell: `wait PID`), or start a service with `systemd-run`"

@@ -18,7 +18,7 @@ from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
 from common.text.syntax.word_lists import is_plain, script_index
 
-_WORTH_CHECKING = lazy_pattern(r"[&\[{<\x80-\uffff]|dts:|source|docker|podman|nerdctl")
+_WORTH_CHECKING = lazy_pattern(r"[&\x80-\uffff]|dts:|docker|podman|nerdctl")
 """Each mistake in the text of a script contains one of these. Most commands don't, which keeps a batch fast."""
 _USUAL_NAME = lazy_pattern(r"(?:/\S*/)?(?:ba|da|z|k)?sh|_|-{0,2}")
 """What people pass as $0 in `sh -c SCRIPT NAME ARGUMENT`."""

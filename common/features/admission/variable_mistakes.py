@@ -14,7 +14,7 @@ from common.text.decoding import interpreter_of
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import variables_in
 from common.text.syntax.ignores import Kind, ignored
-from common.text.syntax.shell import USE_BASH, may_be_dash, shell_and_script
+from common.text.syntax.shell import shell_and_script
 from common.text.syntax.variable_reads import Read, relied_on
 from common.text.syntax.word_lists import split_script
 
@@ -88,7 +88,7 @@ def _reads(task: TaskSpec) -> list[tuple[str, Read]]:
 
 def _why_missing(task: TaskSpec, name: str, read: Read, around: Collection[When]) -> str:
     if name in BASH_VARIABLES:
-        return _only_in_bash(task, name, read)
+        return _not_exported(task, name, read)
     if name in VARIABLES:
         return why_not_set(task, name, around)
     # Other names may come from a file that the script loads.
@@ -138,18 +138,12 @@ def _misspelt(name: str) -> str:
     return phrase("variable.near", "dts does not set {}; did you mean ${{{}}}?", name, near[-1]) if near else ""
 
 
-def _only_in_bash(task: TaskSpec, name: str, read: Read) -> str:
-    shell, script = shell_and_script(task.content)
-    if read in (Read.LOOKUP, Read.REQUIRED):
-        if re.search(rf"\bexport [\w ]{{0,80}}\b{name}\b", script):
-            return ""
-        if name == "HOSTNAME":
-            return phrase("variable.hostname", "HOSTNAME is not in the environment; for the machine, read DTS_AGENT")
-        english = "{0} is a variable of bash, and is not in the environment. Set it in `env`, or read ${0} in bash"
-        return phrase("variable.not-exported", english, name)
-    if read is not Read.EXPANSION or not may_be_dash(shell, script) or Kind.BASH in ignored(script):
+def _not_exported(task: TaskSpec, name: str, read: Read) -> str:
+    """Return a warning if a program looks for a variable of bash in its environment; otherwise ''."""
+    _, script = shell_and_script(task.content)
+    if read not in (Read.LOOKUP, Read.REQUIRED) or re.search(rf"\bexport [\w ]{{0,80}}\b{name}\b", script):
         return ""
-    advice = USE_BASH
-    if portable := BASH_VARIABLES[name]:
-        advice = phrase("variable.either", "`{}`, or {}", portable, USE_BASH)
-    return phrase("variable.bash", "${} is empty where /bin/sh is dash, as on Debian. Write {}", name, advice)
+    if name == "HOSTNAME":
+        return phrase("variable.hostname", "HOSTNAME is not in the environment; for the machine, read DTS_AGENT")
+    english = "{0} is a variable of bash, and is not in the environment. Set it in `env`, or read ${0} in bash"
+    return phrase("variable.not-exported", english, name)

@@ -79,17 +79,9 @@ VARIABLES = {
 }
 RESERVED = frozenset(name for name, variable in VARIABLES.items() if variable.reserved)
 
-BASH_VARIABLES = {
-    "HOSTNAME": "$(uname -n)",
-    "UID": "$(id -ru)",
-    "EUID": "$(id -u)",
-    "RANDOM": "$(shuf -i 0-32767 -n 1)",
-    "SRANDOM": "$(shuf -i 0-4294967295 -n 1)",
-    "EPOCHSECONDS": "$(date +%s)",
-    "EPOCHREALTIME": "$(date +%s.%6N)",
-    "HOSTTYPE": "$(uname -m)",
-    "BASH_SOURCE": "$0",
-    **dict.fromkeys(("SECONDS", "PIPESTATUS", "FUNCNAME", "GROUPS", "OSTYPE", "MACHTYPE"), ""),
-    **dict.fromkeys(("BASHPID", "BASH_REMATCH", "BASH_LINENO", "BASH_COMMAND"), ""),
-}
-"""Bash sets these, but does not export them. Each has its spelling for all shells, if there is one."""
+BASH_VARIABLES = (
+    *("HOSTNAME", "HOSTTYPE", "OSTYPE", "MACHTYPE", "UID", "EUID", "GROUPS", "RANDOM", "SRANDOM"),
+    *("SECONDS", "EPOCHSECONDS", "EPOCHREALTIME", "PIPESTATUS", "FUNCNAME"),
+    *("BASHPID", "BASH_SOURCE", "BASH_REMATCH", "BASH_LINENO", "BASH_COMMAND"),
+)
+"""Bash sets these, but does not export them."""

@@ -12,7 +12,7 @@ from typing import Any, cast
 from common.domain.task_limits import MOST_WARNINGS
 from common.features.stage5.jobs.repeat import Repeat, repeat_text
 from common.features.stage5.teams.projects import without_project_prefix
-from common.text.attempt_warnings import BACKGROUND_KILLED, SHELL_ERROR, read_attempt_warning
+from common.text.attempt_warnings import BACKGROUND_KILLED, read_attempt_warning
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
 from dts_client.checkpoints import DROPPED
@@ -167,15 +167,6 @@ def without_advice(message: str) -> str:
     return str(values_of(message)[0]) if id_of(message) == "later.advice" else message
 
 
-def without_output(warnings: Warnings) -> Warnings:
-    """Return the warnings for receivers that must not get a task's output."""
-    others = tuple(warning for warning in warnings if warning.kind != SHELL_ERROR)
-    if others == warnings:
-        return warnings
-    english = "a shell reported an error and went on; open the run to see it"
-    return (*others, RunWarning(SHELL_ERROR, phrase("run-warning.shell-error-hidden", english)))
-
-
 def _message(record: Mapping[str, Any]) -> str:
     if record.get("inner"):
         # It comes from this task of a child run.
@@ -196,8 +187,11 @@ def _message(record: Mapping[str, Any]) -> str:
 def _from_executor(record: Mapping[str, Any]) -> str:
     if record["kind"] == OUTPUT_LOST:
         return output_lost()
+    if record["kind"] == "shell-error":
+        # Stored runs have this kind. Its message quotes the output, which some receivers of notifications must not get.
+        return phrase("run-warning.shell-error", "a shell reported an error and went on; the task's output has it")
     message = str(record["message"])
-    if record["kind"] in (BACKGROUND_KILLED, SHELL_ERROR):
+    if record["kind"] == BACKGROUND_KILLED:
         return read_attempt_warning(record["kind"], message)
     phrases = {
         DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),

@@ -14,10 +14,8 @@ class Kind(StrEnum):
 
     ARGS = "args"
     BACKGROUND = "background"
-    BASH = "bash"
     CONTAINER = "container"
     PLAIN_TEXT = "plain-text"
-    SHELL_ERROR = "shell-error"
     TIMEOUT = "timeout"
     VARIABLE = "variable"
 

@@ -13,13 +13,9 @@ from common.text.syntax.word_lists import program_name, script_index
 
 CHECKED = 10_000
 """How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
-USE_BASH = phrase(
-    "shell.use-bash", "#!/bin/bash as the first line (in a list: bash for sh; in a crontab: SHELL=/bin/bash)"
-)
 _SHELL = lazy_pattern(r"(?:\S*/)?(?:env (?:-S )?)?((?:ba|da|a|z|k)?sh)(?: .*)?")
 _ELSEWHERE = frozenset({"ssh", "docker", "docker-compose", "podman", "nerdctl", "kubectl", "chroot", "systemd-run"})
 """These programs run a command in another environment."""
-_KNOWS_ITS_SHELL = lazy_pattern(r"(?:BA|Z|K)SH_VERSI|\$\{?BASH\b|\bexec \S{0,20}bash \"?\$0")
 _INNER_SCRIPT = lazy_pattern(r"""\b(?:(?:ba|da)?sh|su|flock)(?: [\w./-]++){0,4}? -[a-z]{0,5}c \Z""")
 _QUOTED = lazy_pattern(
     r"""\\.|'[^']*+'|"(?:\\.|\$\([^()]*+\)|[^"\\])*+"|`[^`]*+`|(?<!\S)#[^\n]*|\$?\(\((?:[^()]|\([^()]*+\))*+\)\)""",
@@ -30,17 +26,6 @@ _END_OF_CODE = lazy_pattern(r"""(?<!<)<<(?!<)|['"]""")
 _BACKGROUND = lazy_pattern(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
 """The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
 _TYPOGRAPHIC = lazy_pattern("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
-_ONLY_IN_BASH = (
-    ("[[", re.compile(r"(?<![^\s;&|(])\[\[\s"), "[ … ]"),
-    ("==", re.compile(r"(?<!\S)\[ (?:! )?\S++ == "), "="),
-    ("source", re.compile(r"(?:^|[\n;&|({]|\b(?:then|else|do))[ \t]*+source "), ". ./FILE"),
-    ("|&", re.compile(r"\|&"), "2>&1 |"),
-    (">& FILE", re.compile(r"(?<!\d)>& ?[A-Za-z./]"), "> FILE 2>&1"),
-    ("<<<", re.compile("<<<"), "echo TEXT |"),
-    ("{1..9}", re.compile(r"\{\d++\.\.\d++\}"), "$(seq 1 9)"),
-    ("{a,b}", re.compile(r"(?<!\$)\{[\w./-]*+,[\w.,/-]*+\}"), "a b"),
-)
-"""Each has its name, its pattern, and the spelling for all shells."""
 
 
 def unquoted(script: str) -> str:
@@ -54,7 +39,7 @@ def shell_and_script(content: str | Sequence[str]) -> tuple[str, str]:
         return "", ""
     if isinstance(content, str):
         script = content.removeprefix("\ufeff")
-        program = " ".join(interpreter_of(script[:CHECKED])) or "sh"
+        program = " ".join(interpreter_of(script[:CHECKED])) or "bash"
     else:
         index = script_index(content)
         script = content[index]
@@ -65,28 +50,12 @@ def shell_and_script(content: str | Sequence[str]) -> tuple[str, str]:
     return (found[1], script) if (found := _SHELL.fullmatch(program)) else ("", "")
 
 
-def may_be_dash(shell: str, script: str) -> bool:
-    """Return whether dash may run a script that does not check which shell it has."""
-    return shell in ("sh", "dash") and not _KNOWS_ITS_SHELL.search(script)
-
-
 @lru_cache(maxsize=64)
 def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...]:
     """Return the kind, text and reason of each mistake. It is cached, because the tasks of a batch share a script."""
     code = _END_OF_CODE.split(unquoted(script), 1)[0]
     found = []
     ended = phrase("shell.ended", "dts ends all processes of a task when its command ends")
-    if may_be_dash(shell, script):
-        if "&>" in code:
-            english = "where /bin/sh is dash, as on Debian, `&>` starts the command in the background, and {}. Write {}"
-            portable = "`>> FILE 2>&1`" if "&>>" in code else "`> FILE 2>&1`"
-            found.append((Kind.BASH, "&>", phrase("shell.redirect", english, ended, portable)))
-        english = "`{}` does not work where /bin/sh is dash, as on Debian. Write `{}`, or {}"
-        found += [
-            (Kind.BASH, name, phrase("shell.bash", english, name, portable, USE_BASH))
-            for name, pattern, portable in _ONLY_IN_BASH
-            if name[0] in code and pattern.search(code)
-        ]
     if len(script) <= CHECKED and _BACKGROUND.search(code):
         english = "`&` starts a process in the background, but {}. Remove it, or quote it if it is text"
         found.append((Kind.BACKGROUND, "&", phrase("shell.background", english, ended)))

@@ -25,7 +25,6 @@ from common.features.stage5.run_warnings import (
     Warnings,
     task_warnings,
     without_advice,
-    without_output,
 )
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.features.stage5.teams.stored_run import StoredRun
@@ -218,8 +217,7 @@ class NotificationRules:
         due += [(receiver, "warning") for receiver in self._warned(end, series, plan)]
         for receiver, event in due:
             data = {**end.data, "schedule": schedule, **standing, "finishedAt": at}
-            warnings = end.warnings if self._output else without_output(end.warnings)
-            data["warnings"] = warning_documents(warnings) or None
+            data["warnings"] = warning_documents(end.warnings) or None
             data |= {"run": self._runs.name_of(end.ref), **ancestors}
             data["jobTitle"] = self._title_of(_job_of_run(data["run"]), end.project)
             data |= cause if self._output else {}

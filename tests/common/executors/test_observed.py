@@ -1,14 +1,11 @@
-"""Warnings from what happened: programs that were killed, and errors after which a shell went on."""
+"""Warnings from what happened: programs that were killed, and arguments that were dropped."""
 
 from pathlib import Path
 
 import pytest
 
-from common.domain.output import TaskOutput
 from common.domain.status import Status
-from common.domain.task import TaskSpec
 from common.executors.containment.background import parse_process, unfinished_programs
-from common.executors.shell_errors import ShellErrorWatch
 from tests.common.executors.conftest import Attempt, Content, Start, with_each_group_kind
 
 SCRIPTS = {
@@ -16,10 +13,7 @@ SCRIPTS = {
     "quick": "#!/bin/sh\nuntil [ -e started ]; do sleep 0.01; done",
     "starter": "#!/bin/sh\n./slow & ./quick",
     "server": "#!/bin/sh\ntrap 'sleep 0.05; exit' TERM; echo > started; while :; do sleep 0.01; done",
-    "deploy": "#!/bin/sh\nehco a\necho done",
-    "tool": "#!/bin/sh\nsh -c optional-program; echo done",
 }
-BUSYBOX = pytest.mark.needs("busybox")
 
 
 @pytest.fixture
@@ -66,6 +60,8 @@ def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None
         "./server >/dev/null 2>&1 & ./quick; kill $!",
         "#!/bin/bash\nexec > >(tee log) 2>&1\necho done",
         "ln -s /bin/sh ssh-agent; ./ssh-agent -c 'sleep 600; :' >/dev/null 2>&1 &",
+        "(sleep 600 & echo > started; wait) & watchdog=$!; ./quick; kill $watchdog",
+        "./starter\n# dts: ignore[background]",
     ],
 )
 def test_helpers_and_programs_that_are_ending_get_no_warning(start: Start, folder: str, content: str) -> None:
@@ -89,63 +85,6 @@ def test_a_process_is_known_by_its_command(command: bytes, names: tuple[str, ...
     process = parse_process(b"7 (git) S 1 7 7 0", command)
     assert process
     assert unfinished_programs([process]) == names
-
-
-@pytest.mark.parametrize(
-    ("content", "error"),
-    [
-        pytest.param(["dash", "-c", "let n=1; echo done"], "dash: 1: let: not found", marks=pytest.mark.needs("dash")),
-        ("ehco a; echo done", "ehco: "),
-        ("echo a\nehco b\necho done", "2: ehco: "),
-        ("#!/bin/bash\nprintf a\n[ a -gt 1 ]\necho done", "line 3: [: a: integer"),
-        ("tool-$(uname -m); echo done", "tool-"),
-        (["bash", "-c", "f() { ehco; }; f; echo done"], "ehco: "),
-        ("cd /missing; echo done", "/missing"),
-        ("date > /missing/$(date +%F); echo done", "/missing/"),
-        ("$HOME/bin/dump | cat", "/bin/dump: "),
-        ("printf loading; ehco a; echo done", "ehco: "),
-        ('"$UNSET" a; echo done', "sh: "),
-        ("'echo a'; echo done", "echo a: "),
-        ("echo $(echo ${a.b}); echo done", "substitution"),
-        ("seq 200000; ehco a; seq 200000", "ehco: "),
-        ("yes 'a: 1: b' | head -n 99999\nehco a\nseq 200000", "ehco: "),
-        ("./deploy", "`deploy: "),
-        (["./deploy"], "`deploy: "),
-        (["/bin/bash", "-c", "ehco a; echo done"], "ehco: command not found"),
-        pytest.param(["busybox", "sh", "-c", "ehco a; echo done"], "sh: ehco: not found", marks=BUSYBOX),
-        pytest.param("#!/bin/busybox sh\nehco a\necho done", "line 2: ehco: not found", marks=BUSYBOX),
-    ],
-)
-def test_an_error_of_the_shell_is_quoted(start: Start, folder: str, content: Content, error: str) -> None:
-    assert error in warnings_of(start(content, cwd=folder))["shell-error"]
-
-
-@pytest.mark.parametrize(
-    "content",
-    [
-        "#!/bin/bash\nlet n=1; echo done",
-        "./tool",
-        "./tool > log 2>&1\ncat log",
-        "echo 'sh: 1: let: not found'",
-        "ehco 2>/dev/null; cat missing; echo done",
-        'echo "$0: starting"\necho "$0: 3 files not found"',
-        "#!/bin/bash\ntype ehco\nsleep 60 & kill -9 $!\nwait $!\nkill $!\necho $(printf 'a\\0')",
-        "(sleep 600 & echo > started; wait) & watchdog=$!; ./quick; kill $watchdog",
-        "ehco a; ./starter\n# dts: ignore[shell-error, background]",
-    ],
-)
-def test_other_output_and_intended_errors_get_no_warning(start: Start, folder: str, content: str) -> None:
-    assert not warnings_of(start(content, cwd=folder))
-
-
-@pytest.mark.parametrize(
-    "error", ["job: 2: a: not found", "job: Zeile 2: a: nicht gefunden", "job: 第 2 行: a: 未找到"]
-)
-def test_an_error_is_found_in_any_language_and_in_pieces(error: str) -> None:
-    watch = ShellErrorWatch(TaskOutput(1024), TaskSpec(content="true\na"), "job")
-    for byte in f"first\n/work/{error}\n/work/job: 3: later\n".encode():
-        watch.write(bytes([byte]))
-    assert watch.error == error
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ def test_text_is_run_by_the_shell(start: Start) -> None:
 def test_arguments_become_positional_parameters(start: Start) -> None:
     attempt = start('printf "%s|" "$0" "$@"', args=["a b", "*", ""])
     assert attempt.result().status is Status.SUCCESS
-    assert attempt.log == "sh|a b|*||"
+    assert attempt.log == "bash|a b|*||"
 
 
 def test_a_list_is_run_without_a_shell_and_arguments_are_appended(start: Start) -> None:

@@ -19,7 +19,6 @@ from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from common.features.workflows.operations import StoreWorkflows
 from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.text.attempt_warnings import SHELL_ERROR, attempt_warning
 from common.text.phrases import find_phrase
 from dts_client.task import task_of
 from dts_tools.cli.views.schedule import result_of
@@ -184,19 +183,15 @@ def test_a_warning_reaches_the_server_without_secrets() -> None:
     assert (warning.kind, warning.message) == (ARTIFACT_DROPPED, "***.sql was not kept")
 
 
-@pytest.mark.parametrize("output", [True, False])
-def test_the_error_of_a_shell_is_treated_as_output(company: Company, output: bool) -> None:
-    secret = "postgres://a:b@db/" + "private" * 60
-    error = f"sh: 1: \x1b[31mhttps://ann:password@shop {secret}: not found"
-    result = success().warn(SHELL_ERROR, attempt_warning(SHELL_ERROR, error, in_script=True))
+def test_a_stored_error_of_a_shell_opens_and_shows_no_output_to_receivers(company: Company) -> None:
+    stored = "the shell reported an error and went on: `sh: 1: https://ann:password@shop: not found`"
     company.submit("a", notify=OPS)
-    company.work(ResultMasker([secret]).result(result))
+    company.work(success().warn("shell-error", stored))
     (warning,) = company.task("a").warnings
-    assert "`sh: 1: https://***@shop ***...`" in warning.message
     assert find_phrase(warning.message, "run-warning.shell-error")
-    NotificationPlanner(company.store, "m1", IDS, output=output).step()
+    NotificationPlanner(company.store, "m1", IDS, output=False).step()
     assert company.sent() == [("task.warning", OPS)]
-    assert ("@shop" in json.dumps(company.body)) == output
+    assert "@shop" not in json.dumps(company.body)
 
 
 def scheduled_run(company: Company, result: Result, **job: Any) -> str:
