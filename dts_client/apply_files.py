@@ -14,6 +14,7 @@ from pathlib import Path
 
 from dts_client.apply_types import ApplyBody, SourceFile
 from dts_client.errors import Rejected
+from dts_client.text import text_of
 
 SUFFIXES = (".yaml", ".yml", ".json")
 LARGEST = 10_000_000
@@ -93,7 +94,7 @@ def _read(file: Path) -> SourceFile:
             name, data = _text(str(file)), stream.read(LARGEST + 1)
     if len(data) > LARGEST:
         # Its beginning shows whether it may be a job's data.
-        return {"name": name, "text": data[:100_000].decode(errors="replace"), "tooLarge": True}
+        return {"name": name, "text": text_of(data[:100_000], errors="replace"), "tooLarge": True}
     try:
         if b"\0" not in data:
             return {"name": name, "text": data.decode()}

@@ -10,6 +10,7 @@ from common.domain.result import LARGEST_RETURN
 from common.executors.written_file import NotOwnFile, read_written
 from common.features.stage5.jobs.parameter_values import lines_of
 from dts_client.outcomes import DEEPEST, returned_json
+from dts_client.text import text_of
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.results import ResultMasker
 
@@ -22,7 +23,7 @@ def read_return(path: Path, returns: str, uid: int, secrets: Collection[str] = (
     if len(data) > LARGEST_RETURN:
         raise ValueError(f"has more than {LARGEST_RETURN:,} bytes. Pass large data as files in $TASK_ARTIFACTS")
     try:
-        text = data.decode("utf-8-sig")
+        text = text_of(data)
     except UnicodeDecodeError as error:
         raise ValueError(f"is not UTF-8 at byte {error.start}. Convert it with iconv") from None
     if secrets and returns == "lines":

@@ -8,6 +8,7 @@ from typing import Any
 
 from common.features.stage5.flows.references import children_at
 from common.text.phrases import phrase
+from dts_client.text import text_of
 from dts_client.webhooks import GITEE, GITHUB
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameters import Parameter, shown
@@ -38,7 +39,7 @@ class Payload:
     def __init__(self, delivery: Delivery) -> None:
         self._delivery, body = delivery, delivery.content()
         try:
-            self._document: Any = json.loads(body.decode("utf-8-sig"), parse_float=_Decimal)
+            self._document: Any = json.loads(text_of(body), parse_float=_Decimal)
         except (ValueError, RecursionError):
             self._document = _MISSING
 

@@ -67,7 +67,7 @@ def test_all_fields_are_accepted() -> None:
         (b'{"content": "\\ud800"}', "not JSON"),
         (b'{"content": "x\x00"}', "not JSON"),
         ('{"content": "x"}'.encode("utf-16"), "not JSON: the message is not UTF-8 but UTF-16"),
-        ('{"content": "x"}'.encode("utf-16-le"), "not JSON: the message is not UTF-8 but UTF-16"),
+        ('{"content": "x"}'.encode("utf-16-le"), "not JSON: the message has NUL bytes, so it is binary, or UTF-16"),
         (b"[" * 100_000 + b"]" * 100_000, "not JSON"),
         (b'{"content":' * 50_000, "not JSON"),
         ('{"content": "\ud800"}', "unicode"),

@@ -17,8 +17,17 @@ def test_text_is_decoded_by_its_byte_order_mark(encoding: str) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
-def test_utf_16_is_recognised_without_a_mark(encoding: str) -> None:
-    assert decode_text("set -e\r\nécho".encode(encoding)) == "set -e\r\nécho"
+def test_utf_16_without_a_mark_is_refused_with_the_cause(encoding: str) -> None:
+    with pytest.raises(BadText, match="NUL bytes, so it is binary, or UTF-16 without a byte order mark"):
+        decode_text("set -e\r\necho".encode(encoding))
+
+
+def test_a_declared_encoding_is_used_even_if_the_bytes_are_valid_utf_8() -> None:
+    assert decode_text("é".encode(), declared="latin-1") == "Ã©"
+
+
+def test_a_doubled_byte_order_mark_is_removed() -> None:
+    assert decode_text("\ufeffa".encode("utf-8-sig")) == "a"
 
 
 @pytest.mark.parametrize("text", ["", "a", "\ufeff", "é", "ab"])
@@ -33,6 +42,7 @@ def test_short_text_is_decoded(text: str, encoding: str) -> None:
         ("one\ntwo\ncafé geheim".encode("latin-1"), "list.txt is not UTF-8 text: line 3 has other bytes"),
         ("第一行\n".encode("gbk"), "list.txt is not UTF-8 text: line 1"),
         ("ab\ncd".encode("utf-16") + b"\x00", "list.txt is not UTF-16 text: line 2"),
+        (b"\xef\xbb\xbfa\n\xff", "list.txt is not UTF-8 text: line 2"),
         (b"\xff", "list.txt is not UTF-8 text: line 1"),
     ],
 )

@@ -39,7 +39,7 @@ def test_a_task_is_accepted_in_any_common_encoding(
     ("body", "headers", "status", "message"),
     [
         (TEXT.encode("utf-16"), {}, 400, "the body is not UTF-8 but UTF-16"),
-        (TEXT.encode("utf-16-be"), {}, 400, "the body is not UTF-8 but UTF-16"),
+        (TEXT.encode("utf-16-be"), {}, 400, "or UTF-16 without a byte order mark"),
         (TEXT.encode("gbk", errors="replace"), {}, 400, "the body is not UTF-8"),
         (
             '{"content": "grüße"}'.encode("latin-1"),

@@ -107,17 +107,14 @@ def test_a_file_sets_content_name_and_type(dts: Dts, tmp_path: Path, file_name: 
 @pytest.mark.parametrize(
     ("data", "content", "encoding"),
     [
-        # The agent handles byte order marks and Windows line ends, so that a repeated request has the same digest.
-        (b"\xef\xbb\xbfset -e\r\ntrue", "\ufeffset -e\r\ntrue", ""),
+        # The agent converts Windows line ends.
+        (b"\xef\xbb\xbfset -e\r\ntrue", "set -e\r\ntrue", ""),
         ("echo 任务".encode("utf-16"), "echo 任务", ""),
-        ("echo 任务".encode("gbk"), "echo 任务", "gb2312"),
-        ("echo café".encode("latin-1"), "echo café", "cp1252"),
-        (b"echo \xff\x81", "echo \xff\x81", "latin-1"),
         (b"# coding: gbk\necho \xd0\xa1", "# coding: gbk\necho 小", "gbk"),
         (b"# coding: latin-1\nprint(1)", "# coding: latin-1\nprint(1)", ""),
     ],
 )
-def test_a_script_in_any_encoding_is_stored_unchanged(
+def test_a_script_is_read_by_its_byte_order_mark_or_its_coding_line(
     dts: Dts, tmp_path: Path, data: bytes, content: str, encoding: str
 ) -> None:
     (tmp_path / "x.sh").write_bytes(data)
@@ -126,10 +123,25 @@ def test_a_script_in_any_encoding_is_stored_unchanged(
     assert (spec.content, spec.script_encoding) == (content, encoding)
 
 
+@pytest.mark.parametrize(("saved", "written"), [("gbk", "gbk"), ("big5", "big5"), ("utf-16-le", "")])
+def test_a_script_in_another_encoding_is_refused_until_that_is_named(
+    dts: Dts, tmp_path: Path, saved: str, written: str
+) -> None:
+    script = tmp_path / "x.sh"
+    script.write_text("echo 日本", saved)
+    refused = dts("submit", "--file", str(script))
+    assert refused.exit_code == 2
+    assert "--script-encoding" in refused.stderr
+
+    dts("submit", "--file", str(script), "--script-encoding", saved)
+    spec = only_task(dts).spec
+    assert (spec.content, spec.script_encoding) == ("echo 日本", written)
+
+
 @pytest.mark.parametrize(
     ("file_name", "name"),
     [
-        (b"caf\xe9.sh", "café.sh"),
+        (b"caf\xe9.sh", "caf_.sh"),
         (b"a\tb.sh", "a_b.sh"),
         (b"x" * 240 + b".sh", "x" * 196 + "….sh"),
         ("备份.sh".encode(), "备份.sh"),
@@ -159,7 +171,7 @@ def test_a_script_for_another_program_needs_a_first_line_or_a_type(dts: Dts, tmp
 def test_a_program_is_not_taken_for_a_script(dts: Dts) -> None:
     refused = dts("submit", "--file", sys.executable)
     assert refused.exit_code == ExitCode.USAGE
-    assert "copy it to the agents' machines" in " ".join(refused.stderr.split())
+    assert "send it with --include" in " ".join(refused.stderr.split())
 
 
 def test_argv_runs_a_list_without_a_shell(dts: Dts) -> None:
