@@ -1,19 +1,18 @@
-"""Warns of numbers that a call would not send as they are written. Only the file has their text."""
+"""Refuses numbers that a call would not send as they are written. Only the file has their text."""
 
 from collections.abc import Callable
 from typing import Any
 
-from common.features.admission.checks import as_warnings
+from common.domain.errors import InvalidTask
 from common.features.admission.http_numbers import changed_numbers
-from dts_tools.output.console import print_note
+from common.features.admission.refusal import refuse
 
 
-def with_number_warnings(prepare: Callable[[Any], Any], file_name: str) -> Callable[[Any], Any]:
-    """Return a function that prints the warnings about a definition of this file, and then calls `prepare`."""
+def with_number_check(prepare: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return a function that checks a definition as it was read from its file, and then calls `prepare`."""
 
-    def warn_and_prepare(definition: Any) -> Any:
-        for warning in as_warnings(changed_numbers(definition)):
-            print_note(f"warning: {file_name}: {warning}")
+    def check_and_prepare(definition: Any) -> Any:
+        refuse(changed_numbers(definition), InvalidTask)
         return prepare(definition)
 
-    return warn_and_prepare
+    return check_and_prepare

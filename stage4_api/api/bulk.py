@@ -12,8 +12,9 @@ from common.domain.errors import DtsError, InvalidTask, Unanswered
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.domain.tracing import acting_as
-from common.features.admission.admit import why_args_are_refused
 from common.features.admission.checks import as_warnings, mistakes_of_task
+from common.features.admission.mistake import Mistake
+from common.features.admission.refusal import refused
 from common.features.operations.declarations import role_of
 from common.features.queries.answers import BulkResult
 from common.service.store_service import StoreService
@@ -44,8 +45,11 @@ def submit_batch(context: Context, request: Request) -> Reply:
         _parse_item(text, context, _item_idempotency_key(request, position))
         for position, text in enumerate(request.body.tasks)
     ]
-    items = [_refuse_if_args_are_unused(context, request, item) for item in items]
-    warnings = [_warnings_of_item(item, context) for item in items]
+    findings = [_findings_of_item(item, context) for item in items]
+    for position, found in enumerate(findings):
+        if found and refused(found):
+            items[position] = _submit_alone(context, request, items[position])
+    warnings = [as_warnings(found) for found in findings]
     with collect_submitted_documents(enabled=_wants_task_in_reply(request)) as documents:
         submitted = _submit_valid(context, request, items)
     log_outcomes("submitted", request, [(outcome.answer, outcome.task_id) for outcome in submitted])
@@ -211,14 +215,14 @@ def _parse_item(item: str, context: Context, key: str) -> Submission | Problem:
         return problem_from_error(error)
 
 
-def _refuse_if_args_are_unused(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
-    """Return the server's refusal if the task has `args` that its command ignores. Otherwise return the item.
+def _submit_alone(context: Context, request: Request, item: Submission | Problem) -> Submission | Problem:
+    """Return the server's refusal of a task that has a mistake, or the item if it is stored already.
 
     The task-manager refuses a whole batch because of one such task, unless that task is stored already. Only the
     task-manager knows which case it is, so the task is first submitted alone. That never creates a task: it is either
     refused, or recognized as a repeat.
     """
-    if isinstance(item, Submission) and why_args_are_refused(item):
+    if isinstance(item, Submission):
         try:
             retry_once(lambda: context.service.submit_all([item], request.actor))
         except InvalidTask as error:
@@ -226,12 +230,12 @@ def _refuse_if_args_are_unused(context: Context, request: Request, item: Submiss
     return item
 
 
-def _warnings_of_item(item: Submission | Problem, context: Context) -> list[str]:
-    """Return warnings about likely mistakes in one task of a batch; none if the task is invalid."""
+def _findings_of_item(item: Submission | Problem, context: Context) -> list[Mistake]:
+    """Return the mistakes and the advice for one task of a batch; none if the task is invalid."""
     if isinstance(item, Problem):
         return []
     # A task can inherit variables from the task that submits it. `around` marks those as defined.
-    return as_warnings(mistakes_of_task(item, around=context.inherited))
+    return list(mistakes_of_task(item, around=context.inherited))
 
 
 def _results_in_order(

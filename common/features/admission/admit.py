@@ -9,6 +9,9 @@ from typing import Protocol
 from common.domain.errors import InvalidTask
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.features.admission.checks import mistakes_of_task
+from common.features.admission.refusal import refuse, refused
+from common.features.admission.variables import INHERITED_BY_CHILD
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -16,7 +19,6 @@ from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.process.plugins import Hook
 from common.text.phrases import phrase
-from common.text.syntax.arguments import drops_arguments, how_to_pass_arguments, is_one_word
 
 
 class Stage5Admission(Protocol):
@@ -45,21 +47,13 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
 
 
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
-    """Like `admit`, for tasks that somebody submits outside a workflow, schedule or job."""
-    for task in tasks:
-        # The store can have such a task from before this rule. Repeating its request must still be safe.
-        if (why := why_args_are_refused(task)) and not store.has_id_of(task):
-            raise InvalidTask(why)
+    """Like `admit`, for tasks that somebody submits outside a workflow, schedule or job. Refuses their mistakes."""
     admit(store, tasks)
-
-
-def why_args_are_refused(task: Submission) -> str:
-    """Return the error for a command of one word that would drop its arguments, or ''."""
-    if not task.args or task.type != "SHELL" or not isinstance(task.content, str):
-        return ""
-    if drops_arguments(task.content) and is_one_word(task.content):
-        return how_to_pass_arguments(task.content)
-    return ""
+    for task in tasks:
+        mistakes = refused(mistakes_of_task(task, around=INHERITED_BY_CHILD if task.is_by_task else ()))
+        # The store can have such a task from before a rule. Repeating its request must still be safe.
+        if mistakes and not store.has_id_of(task):
+            refuse(mistakes, InvalidTask)
 
 
 def admit_retry(store: BasicStore, task_ids: Sequence[str], way: Way = Way.RETRY) -> None:

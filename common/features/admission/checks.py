@@ -1,6 +1,6 @@
 """The one list of checks for valid tasks. Workflows, schedules and jobs add theirs in their `mistakes.py`.
 
-Every entry point shows these mistakes as warnings. Programs may rely on such input, so `admit` refuses very little.
+The admission refuses each Mistake (see refusal.py), and every entry point shows each Advice as a warning.
 """
 
 import re
@@ -10,14 +10,13 @@ from itertools import islice
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import field_mistakes
 from common.features.admission.http_mistakes import http_mistakes
-from common.features.admission.mistake import Mistake, Path
+from common.features.admission.mistake import MOST, Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
 from common.features.admission.time_mistakes import time_mistakes
 from common.features.admission.variable_mistakes import variable_mistakes
 from common.features.admission.variables import When
 from common.text.phrases import phrase
 
-MOST = 20
 _FUNCTION = re.compile(r"[^\W\d][\w.]{0,200}:[^\W\d][\w.]{0,200}")
 
 
@@ -47,5 +46,5 @@ def function_warning(task: TaskSpec) -> str:
 
 
 def as_warnings(mistakes: Iterable[Mistake]) -> list[str]:
-    """Return the messages of the first mistakes."""
+    """Return the first messages. For a write that was accepted, they are advice, or it has changed nothing."""
     return list({mistake.message: None for mistake in islice(mistakes, MOST)})

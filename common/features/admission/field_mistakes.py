@@ -6,7 +6,7 @@ from difflib import get_close_matches
 
 from common.domain.task import Submission, TaskSpec
 from common.domain.task_limits import CALL, DEFAULT_TIMEOUT
-from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.mistake import Advice, Mistake, Path, unless_ignored
 from common.features.admission.time_mistakes import timeout_for
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
@@ -32,7 +32,7 @@ def field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         mistake = Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
         yield from unless_ignored(task, Kind.VARIABLE, mistake)
     if warning := strategy_warning(task):
-        yield Mistake((*path, "strategy"), task.strategy, warning)
+        yield Advice((*path, "strategy"), task.strategy, warning)
     # Each submitted task is checked, so a plain one skips the calls.
     if task.labels:
         yield from label_mistakes((*path, "labels"), task.labels)
@@ -74,7 +74,7 @@ def _rate_mistakes(path: Path, rates: Mapping[str, str]) -> Iterator[Mistake]:
     for key, text in rates.items():
         rate = Rate.parse(text)
         if rate.starts > CEILING * rate.period:
-            yield Mistake((*path, key), text, phrase("effect.rate-ceiling", english, CEILING, text, CEILING))
+            yield Advice((*path, key), text, phrase("effect.rate-ceiling", english, CEILING, text, CEILING))
 
 
 def fastest_rates(tasks: Iterable[TaskSpec]) -> dict[str, str]:
@@ -88,7 +88,7 @@ def slower_rates(tasks: Mapping[Path, TaskSpec], fastest: Mapping[str, str]) -> 
     for path, task in tasks.items():
         for key, rate in task.rates.items():
             if Rate.parse(rate).interval > Rate.parse(fastest[key]).interval:
-                yield Mistake((*path, "rates", key), rate, two_rates(key, rate, fastest[key]))
+                yield Advice((*path, "rates", key), rate, two_rates(key, rate, fastest[key]))
 
 
 def _overruled_fields(path: Path, task: TaskSpec) -> Iterator[Mistake]:
@@ -163,4 +163,4 @@ def label_mistakes(path: Path, labels: Mapping[str, str]) -> Iterator[Mistake]:
         "Give the agents that you mean a common label, and write that in `labels`"
     )
     for text in filter(_SELECTOR.search, (*labels, *labels.values())):
-        yield Mistake(path, text, phrase("job.selector", english, repr(text[:200])))
+        yield Advice(path, text, phrase("job.selector", english, repr(text[:200])))

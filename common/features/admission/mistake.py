@@ -1,4 +1,4 @@
-"""Mistake: what a check has found in one field."""
+"""Mistake and Advice: what a check has found in one field."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -13,11 +13,16 @@ from common.text.syntax.values import line_of
 from common.text.syntax.word_lists import split_script
 
 Path = tuple[str, ...]
+MOST = 20
+"""How many mistakes or warnings one answer has."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mistake:
-    """A warning about the field at `path`, which contains the text `written`."""
+    """The field at `path`, which contains the text `written`, certainly does not do what it says. It is refused.
+
+    A check that can be wrong about a correct definition must not yield one.
+    """
 
     path: Path
     written: str
@@ -34,6 +39,11 @@ class Mistake:
             return first
         lines = enumerate(text.split("\n")[max(first - 1, 0) :], max(first, 1))
         return next((number for number, line in lines if written.search(line) and not COMMENT.match(line)), first)
+
+
+@dataclass(frozen=True, slots=True)
+class Advice(Mistake):
+    """A warning about something that dts can't control, like a container. The definition is accepted."""
 
 
 def unless_ignored(task: TaskSpec, kind: Kind, mistake: Mistake) -> Iterator[Mistake]:

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from common.domain.task import TaskSpec
 from common.domain.task_limits import CALL
 from common.features.admission.list_mistakes import as_script, list_mistakes
-from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.mistake import Advice, Mistake, Path, unless_ignored
 from common.text.patterns import lazy_pattern
 from common.text.phrases import phrase
-from common.text.syntax.arguments import READS_ARGUMENTS
+from common.text.syntax.arguments import READS_ARGUMENTS, drops_arguments, how_to_pass_arguments, is_one_word
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
@@ -90,7 +90,8 @@ def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     elif isinstance(content, list):
         script = as_script(content)
     for kind, written, why in script_mistakes(shell, script[: CHECKED + 1]):
-        yield from unless_ignored(task, kind, Mistake((*path, "content"), written, why))
+        finding = Advice if kind is Kind.CONTAINER else Mistake
+        yield from unless_ignored(task, kind, finding((*path, "content"), written, why))
 
 
 def _lost_arguments(task: TaskSpec, script: str) -> str:
@@ -106,6 +107,8 @@ def _lost_arguments(task: TaskSpec, script: str) -> str:
                 'Put the whole command into one item, or insert `sh` before the arguments and read them with "$@"'
             )
             return phrase("shell.args-name", english)
+    if task.args and isinstance(task.content, str) and drops_arguments(task.content) and is_one_word(task.content):
+        return how_to_pass_arguments(task.content)
     if not arguments or READS_ARGUMENTS.search(expanded(script)):
         return ""
     english = (

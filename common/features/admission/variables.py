@@ -27,6 +27,10 @@ class When(Enum):
     CHILD = "for each secret of the task that has submitted this one"
 
 
+INHERITED_BY_CHILD = (When.FILES, When.CHILD)
+"""The conditions that a task may fulfil for the tasks that it submits."""
+
+
 @dataclass(frozen=True, slots=True)
 class Variable:
     """A row of the table. If it is `reserved`, dts always overwrites the value in a task's `env`."""

@@ -1,10 +1,15 @@
 """Passes schedules and their runs through the admission (common.features.admission.admit)."""
 
+from contextlib import suppress
+
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
 from common.features.admission.admit import admit
+from common.features.admission.refusal import is_change, refuse, refused
 from common.features.admission.work import Way, Work
 from common.features.schedules import stage5
+from common.features.schedules.merging import merged
+from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.runs import PendingRun, build_run
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import DueSchedule
@@ -16,12 +21,23 @@ from common.store.tasks import TaskStore
 
 
 def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
-    """Call `admit` for a schedule that is about to be stored."""
+    """Call `admit` for a schedule that is about to be stored, and refuse its mistakes if it is new or has changed."""
     project = read_project_of(store.redis, store.keys, schedule_id)
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
     tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
     around = (schedule, workflow) if workflow else (schedule,)
     admit(store, Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project))
+    mistakes = refused(mistakes_of_schedule(schedule))
+    if mistakes and _changes_stored(store, schedule_id, schedule):
+        refuse(mistakes, InvalidSchedule)
+
+
+def _changes_stored(store: TaskStore, schedule_id: str, schedule: Schedule) -> bool:
+    (record,) = store.schedules([schedule_id])
+    # A damaged schedule is replaced by a new one.
+    with suppress(InvalidSchedule):
+        return record is None or is_change(record.schedule.document(), merged(schedule, record).document())
+    return True
 
 
 def scheduled_run(

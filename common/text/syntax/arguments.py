@@ -36,9 +36,9 @@ def how_to_pass_arguments(command: str) -> Phrase:
     program = command.strip()
     if not _PLAIN_PATH.fullmatch(program):
         # A list would not expand ~ or a variable.
-        return phrase("shell.args-append", 'args: the command would run without them. Write `"$@"` after it')
+        return phrase("shell.args-append", 'the command would run without them. Write `"$@"` after it')
     english = (
-        "args: the command would run without them. "
+        "the command would run without them. "
         'Keep them, and write `content` as the list `["{0}"]`, or as the text `{0} "$@"`'
     )
     return phrase("shell.args-list", english, program)

@@ -85,7 +85,7 @@ def add(ctx: click.Context, /, schedule_id: str, replace: bool, redis_url: str |
                 f"the schedule {schedule_id!r} exists with other fields ({', '.join(fields)}); nothing was changed. "
                 f"`dts schedule get {schedule_id}` shows it; --replace changes it"
             )
-        check_mistakes({schedule_id: schedule})
+        check_mistakes({schedule_id: schedule}, [before] if before else [])
         warn_of_machines(connection.tasks, schedule)
         uploads.send(connection)
         done = put(connection.tasks, schedule_id, schedule)

@@ -7,6 +7,7 @@ import click
 
 from common.domain.errors import InvalidSchedule
 from common.features.admission.checks import as_warnings
+from common.features.admission.refusal import refuse
 from common.features.schedules.documents import preview_document
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.timetable import Timetable
@@ -19,6 +20,7 @@ MOST_BY_API = 100
 
 def print_preview(ctx: click.Context, timetable: Timetable, after: int, count: int, *, as_json: bool) -> None:
     """Print the next times on stdout; and on stderr the days that a calendar skips, and warnings."""
+    refuse(mistakes_of_schedule(timetable), InvalidSchedule)
     print_warnings({"warnings": as_warnings(mistakes_of_schedule(timetable))})
     found = _asked(ctx, timetable, after, count) if timetable.calendar else preview_document(timetable, after, count)
     if as_json:

@@ -83,21 +83,21 @@ def submit(
     from dts_tools.cli.revision_notes import print_repeats
     from dts_tools.cli.uploads import Uploads
     from dts_tools.cli.workflows import print_agents, require_workflow, watch_workflow
-    from dts_tools.cli.written_numbers import with_number_warnings
+    from dts_tools.cli.written_numbers import with_number_check
 
     text, name = read_file(file)
     uploads = Uploads()
-    wanted = parse_workflow(text, name, with_number_warnings(uploads.beside(name), name))
+    wanted = parse_workflow(text, name, with_number_check(uploads.beside(name)))
     given_id = check_id(workflow_id) if workflow_id else wanted.workflow_id
     if dry_run:
-        _warn_of_mistakes(wanted)
+        _check_mistakes(wanted, dry_run=True)
         _preview(given_id, wanted, as_json=as_json)
         return
     with open_tasks(ctx, redis_url) as connection:
         uploads.send(connection)
         own_id = given_id or IdGenerator(connection.clock).new()
         submitted = submit_with_retries(lambda: connection.tasks.submit_workflow(own_id, wanted, BY), {"--id": own_id})
-        _warn_of_mistakes(wanted)
+        _check_mistakes(wanted)
         if submitted.answer is Answer.CONFLICT:
             raise Refused(
                 f"{submitted.task_id} exists with another definition; nothing was submitted. Use another id: --id"
@@ -162,14 +162,19 @@ def list_workflows(
         print_note("No workflows. `dts workflow --help` shows how to write one.")
 
 
-def _warn_of_mistakes(wanted: "Workflow") -> None:
+def _check_mistakes(wanted: "Workflow", *, dry_run: bool = False) -> None:
+    """Print the warnings. A dry run asks no server, so it also refuses what the server would."""
+    from common.domain.errors import InvalidWorkflow
     from common.features.admission.checks import as_warnings
-    from common.features.admission.variables import When
+    from common.features.admission.refusal import refuse
+    from common.features.admission.variables import INHERITED_BY_CHILD
     from common.features.workflows.mistakes import mistakes_of_workflow
     from dts_client.environment import in_task
 
-    inherited = [When.FILES, When.CHILD] if in_task() else []
-    for warning in as_warnings(mistakes_of_workflow(wanted, inherited)):
+    findings = list(mistakes_of_workflow(wanted, INHERITED_BY_CHILD if in_task() else ()))
+    if dry_run:
+        refuse(findings, InvalidWorkflow)
+    for warning in as_warnings(findings):
         print_note(f"warning: {warning}")
 
 

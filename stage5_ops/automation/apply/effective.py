@@ -18,10 +18,8 @@ from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays, no_calendar
 from stage5_ops.automation.jobs.assumptions import job_assumptions
 from stage5_ops.automation.jobs.documents import zone_of
-from stage5_ops.automation.jobs.follower_days import day_mistakes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import keeps_pause
-from stage5_ops.automation.jobs.rollback_mistakes import rollback_mistakes
 
 
 def effective_values(
@@ -31,14 +29,14 @@ def effective_values(
 
     @cache
     def job_definition(job_id: str) -> Document | None:
-        return _document(("job", job_id), wanted, stored)
+        return document_after(("job", job_id), wanted, stored)
 
     def job_zone(job_id: str) -> str | None:
         return zone_of(job_definition(job_id) or {})
 
     @cache
     def calendar(name: str) -> WorkingDays:
-        if (fields := _document(("calendar", name), wanted, stored)) is None:
+        if (fields := document_after(("calendar", name), wanted, stored)) is None:
             raise InvalidCalendar(no_calendar(name))
         return WorkingDays(name, "", Calendar.of(fields))
 
@@ -48,20 +46,19 @@ def effective_values(
         model = definition.model
         if isinstance(model, Job):
             assumed = job_assumptions(model, job_zone)
-            warnings += map(definition.warning, day_mistakes(model, job_definition))
             following = _next_time(model.schedule, _job_pause(model, stored.get(key)), calendar, now)
         elif isinstance(model, Schedule):
             assumed = schedule_assumptions(model, job_zone)
             following = _next_time(model, _schedule_pause(model, stored.get(key)), calendar, now)
         else:
             continue
-        warnings += map(definition.warning, rollback_mistakes(model, job_definition))
         values[definition.name] = assumed.effective(following)
         warnings += map(definition.warning, assumed.mistakes())
     return values, warnings
 
 
-def _document(key: Key, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]) -> Document | None:
+def document_after(key: Key, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]) -> Document | None:
+    """Return the definition that an object has after the apply, or None."""
     if key in wanted and wanted[key].model:
         return dict(wanted[key].model.document())
     return stored[key]["definition"] if key in stored else None

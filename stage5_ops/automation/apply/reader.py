@@ -87,10 +87,13 @@ class Definition:
         line = mistake.line(self.values, self.file.text or "") or self.line or 1
         return f"{self.file.name}:{line}: {self.name}: {mistake.message}"
 
+    def refusal(self, mistake: Mistake) -> FileError:
+        """Return a mistake as an error with its file and line."""
+        return self.error(mistake.message, mistake.line(self.values, self.file.text or ""))
+
     def warnings(self, old: dict[str, Any]) -> list[str]:
         """Return the warnings about a valid one that replaces the definition `old`."""
-        found = [f"{self.name}: {text}" for text in self.kind.warnings(self.model, old)]
-        return [*found, *map(self.warning, self.mistakes())]
+        return [f"{self.name}: {text}" for text in self.kind.warnings(self.model, old)]
 
 
 def read_files(files: Sequence[AppliedFile]) -> tuple[dict[Key, Definition], list[FileError]]:

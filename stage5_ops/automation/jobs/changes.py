@@ -1,17 +1,19 @@
 """The admission of a job's definition."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import chain
 
 from common.domain.errors import InvalidJob
 from common.features.admission.admit import admit
+from common.features.admission.refusal import is_change, refuse
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import APPROVAL, JOBS, features_used
-from common.features.workflows.function_names import tasks_by_path
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.mistakes import mistakes_among_jobs, mistakes_in
 from stage5_ops.automation.jobs.model import Job, check_id
-from stage5_ops.automation.jobs.parameter_uses import parameter_as_script
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.store import JobStore, StoredJob
 
@@ -41,16 +43,18 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     if job.job_id not in (None, job_id):
         raise InvalidJob(f"jobId: it is {job.job_id!r} in the job, but {job_id!r} in the request; use one id")
     job.check_size()
-    _refuse_new_code(job, stored)
     own = [JOBS, APPROVAL] if job.approvals else [JOBS]
     own += features_used((), (), [job])
     around = [part for part in (job.workflow, job.schedule) if part]
     admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))
+    if _changes_stored(stored, job):
+        # `dts apply` compares a job with the others itself, because it may be about to change those too.
+        among_jobs = mistakes_among_jobs(job, JobStore(store).definition) if way is Way.DRAFT else ()
+        refuse(chain(mistakes_in(job), among_jobs), InvalidJob)
 
 
-def _refuse_new_code(job: Job, stored: StoredJob | None) -> None:
-    """Raise InvalidJob if whoever runs a new or changed job could choose the script of its shell."""
-    for path, task in tasks_by_path(job.task, job.workflow).items():
-        for mistake in parameter_as_script(path, task, job.params):
-            if not stored or stored.digest != job.digest():
-                raise InvalidJob(mistake.message)
+def _changes_stored(stored: StoredJob | None, job: Job) -> bool:
+    # A damaged job is replaced by a new one.
+    with suppress(InvalidJob):
+        return stored is None or is_change(stored.job.document(), job.document())
+    return True

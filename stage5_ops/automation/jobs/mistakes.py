@@ -1,4 +1,4 @@
-"""Finds likely mistakes in a valid job: places where a task would not get the value that its author meant."""
+"""Finds the mistakes in a valid job: places where a task would not get the value that its author meant."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -6,10 +6,9 @@ from difflib import get_close_matches
 from itertools import islice
 
 from common.domain.task import TaskSpec
-from common.features.admission.checks import MOST
 from common.features.admission.field_mistakes import label_mistakes
 from common.features.admission.http_mistakes import lists_in_texts
-from common.features.admission.mistake import Mistake, Path, unless_ignored
+from common.features.admission.mistake import MOST, Advice, Mistake, Path, unless_ignored
 from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
 from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
 from common.features.schedules.runs import SCHEDULED_AT
@@ -24,9 +23,11 @@ from common.text.syntax.expansion import COMMENT
 from common.text.syntax.ignores import Kind
 from common.text.syntax.word_lists import split_script
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
+from stage5_ops.automation.jobs.follower_days import Definitions, day_mistakes
 from stage5_ops.automation.jobs.http_hosts import free_hosts
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import parameter_as_code
+from stage5_ops.automation.jobs.rollback_mistakes import rollback_mistakes
 from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
@@ -51,9 +52,17 @@ class _AnyName:
 
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
-    """Return the first mistakes."""
+    """Return the first mistakes, and after them the advice."""
     found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of_schedule(definition)
-    return list(dict.fromkeys(islice(found, 50 * MOST)))[:MOST]
+    distinct = dict.fromkeys(islice(found, 50 * MOST))
+    return sorted(distinct, key=lambda finding: isinstance(finding, Advice))[:MOST]
+
+
+def mistakes_among_jobs(definition: Job | Schedule, definitions: Definitions) -> Iterator[Mistake]:
+    """Yield what `mistakes_in` can't find without the definitions of the jobs that this one names."""
+    if isinstance(definition, Job):
+        yield from day_mistakes(definition, definitions)
+    yield from rollback_mistakes(definition, definitions)
 
 
 def _mistakes(definition: Job) -> Iterator[Mistake]:

@@ -6,7 +6,7 @@ from functools import lru_cache
 from common.clock import SystemClock
 from common.domain.errors import NeedsAdmin
 from common.domain.rights import Grant, Rights, Role
-from common.features.admission.variables import When
+from common.features.admission.variables import INHERITED_BY_CHILD
 from common.features.queries.documents import PlacementCheck
 from common.process.tokens import Token
 from common.service.tasks import TaskService
@@ -64,9 +64,7 @@ class Rules(RunnerRules):
             if project not in ("", token.grants[0].project):
                 raise NeedsAdmin("a task can use only its own project; leave out --project and DTS_PROJECT")
             of_attempt = AttemptService(context.service, Proof(token.task_id, token.digest))
-            return replace(
-                context, service=of_attempt, max_poll_interval=RENEW_EVERY, inherited=(When.FILES, When.CHILD)
-            )
+            return replace(context, service=of_attempt, max_poll_interval=RENEW_EVERY, inherited=INHERITED_BY_CHILD)
         name = token.name if token else ""
         service = ConfinedService(context.service, rights, project, name)
         placing = self._placing_for(rights, project)

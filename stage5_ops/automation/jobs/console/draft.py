@@ -8,6 +8,7 @@ from typing import Any
 
 from common.domain.errors import InvalidJob
 from common.features.admission.http_numbers import changed_numbers
+from common.features.admission.refusal import refuse
 from common.features.stage5.jobs.parameter_values import with_stored_days
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
@@ -53,6 +54,8 @@ class Draft:
             raise InvalidJob(words("jobs.one-job"))
         if self.job_id not in ("", job_id):
             raise InvalidJob(about_id(words("jobs.other-id", id=self.job_id)))
+        # The server gets only the model, which no longer shows how these values were written.
+        refuse((*empty_timeouts(job, self._values), *changed_numbers(self._values)), InvalidJob)
         return job_id, job
 
     def line(self, path: str) -> int:
@@ -81,10 +84,9 @@ class Draft:
         # Without a schedule, the form for a run takes its dates from the browser anyway.
         if job.schedule and self.browser_zone:
             assumed = replace(assumed, other_zones=[*assumed.other_zones, (BROWSER, self.browser_zone)])
-        as_written = (*empty_timeouts(job, self._values), *changed_numbers(self._values))
         return [
             Finding(mistake.message, mistake.line(self._values, self.text), is_warning=True)
-            for mistake in (*mistakes_in(job), *assumed.mistakes(), *as_written)
+            for mistake in (*mistakes_in(job), *assumed.mistakes())
         ]
 
 
