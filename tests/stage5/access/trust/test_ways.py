@@ -145,7 +145,7 @@ CALLERS = {
     "stage5_ops/automation/jobs/flows/followers.py _try": "after",
     "stage5_ops/automation/jobs/flows/items.py _expand": "item",
     "stage5_ops/automation/jobs/flows/items.py advance": "item",
-    "stage5_ops/automation/jobs/operations.py _run": "run run_steps",
+    "stage5_ops/automation/jobs/operations.py run_job": "run run_steps",
     "stage5_ops/automation/jobs/resolver.py _put": "workflow copy_steps",
     "stage5_ops/automation/jobs/starting.py _create": "run run_steps hook after child",
     "stage5_ops/automation/repairs/first_runs.py _as_follower": "left_out_after",

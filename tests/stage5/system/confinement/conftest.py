@@ -172,5 +172,7 @@ def teams(
     # A stream without output then sends its second part at once.
     monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
     monkeypatch.setattr("stage5_ops.automation.webhooks.routes.REFUSAL_TAKES", 0.0)
+    # Otherwise a warning could come from the list of agents that was read before all had joined.
+    monkeypatch.setattr("common.features.queries.documents.FRESH", 0.0)
     with ExitStack() as stack:
         yield Teams(redis, local_archive, tmp_path, stack, theirs)
