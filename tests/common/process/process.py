@@ -7,8 +7,6 @@ import logging
 import threading
 import warnings
 
-import structlog
-
 from common.process import logs
 
 LIBRARIES = ("kazoo.client", "kafka.conn", "gunicorn.error", "werkzeug", "rpyc.core", "asyncio")
@@ -19,12 +17,12 @@ def main() -> None:
     for name in LIBRARIES:
         logging.getLogger(name).setLevel(logging.INFO)
         logging.getLogger(name).error("trouble\nin %s", name)
-    structlog.get_logger("third.party").warning("did it", task_id="t-1", colour="red")
-    structlog.get_logger("third.party").debug("too much")
+    logging.getLogger("third.party").warning("did it", extra={"task_id": "t-1", "colour": "red"})
+    logging.getLogger("third.party").debug("too much")
     try:
         raise ValueError("caught")
     except ValueError:
-        structlog.get_logger("third.party").exception("failed")
+        logging.getLogger("third.party").exception("failed")
     warnings.warn("old\nways", stacklevel=1)
     thread = threading.Thread(target=lambda: 1 / 0)
     thread.start()

@@ -37,7 +37,7 @@ def test_warnings_of_libraries_and_uncaught_errors_are_normal_lines() -> None:
     assert all(by_logger[name]["event"] == f"trouble\nin {name}" for name in LIBRARIES)
     assert "old\nways" in by_logger["py.warnings"]["event"]
     third = [line for line in lines if line["logger"] == "third.party"]
-    assert [line["event"] for line in third] == ["did it colour='red'", "failed"]
+    assert [line["event"] for line in third] == ["did it", "failed"]
     assert third[0]["task_id"] == "t-1"
     assert third[1]["exception"].endswith("ValueError: caught")
     unexpected = [line for line in lines if line["level"] == "critical"]
