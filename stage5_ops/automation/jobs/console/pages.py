@@ -4,7 +4,7 @@ from common.features.operations.declarations import role_of
 from common.features.schedules.summary import steps_by_timeout, timeouts_of
 from common.features.stage5.jobs.revisions import commit_text
 from stage5_ops.automation.jobs.console import editor
-from stage5_ops.automation.jobs.console.calls import as_request, conversion_of
+from stage5_ops.automation.jobs.console.calls import as_request
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.directory_advice import directory_advice
 from stage5_ops.automation.jobs.console.job import run_job, show_job
@@ -23,7 +23,6 @@ TEMPLATE_GLOBALS = {
     "child_job": child_job,
     "is_paused": is_paused,
     "as_request": as_request,
-    "conversion_of": conversion_of,
     "directory_advice": directory_advice,
     "job_description": job_description,
     "job_title": job_title,
