@@ -2,7 +2,6 @@
 
 import re
 import shutil
-import signal
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from common.executors.context import ExecutorContext
 from common.executors.observed import with_dropped_arguments
 from common.text.decoding import interpreter_of, normalize_script
 
-STRICT_OPTIONS = ("--norc", "-e", "-o", "pipefail", "-O", "inherit_errexit")
+_STRICT_OPTIONS = ("--norc", "-e", "-o", "pipefail", "-O", "inherit_errexit")
 """These make bash stop at the first command that fails, also in a pipe or in `$(…)`.
 
 Without `--norc`, bash reads ~/.bashrc if it seems to have been started by ssh.
@@ -23,15 +22,12 @@ _NO_BASH = (
     "bash is not installed on this agent, and a command without a first line `#!` runs in bash. "
     "Install bash there, or begin the command with the line `#!/bin/sh -e`"
 )
-_BROKEN_PIPE_CODE = 128 + signal.SIGPIPE
-_BROKEN_PIPE_HINT = (
-    "a command in a pipe was ended by SIGPIPE, because the next one, like `head` or `grep -q`, had stopped reading. "
-    "If that is intended, write `{ COMMAND || test $? = 141; } | head`"
-)
 _EXIT_CODE_HINTS = {
     126: "the shell found a command that it could not execute: is it a program with the x permission, on a file system "
     "that is not mounted noexec?",
     127: "the shell did not find a command; the output names it",
+    141: "a command in a pipe was ended by SIGPIPE, because the next one, like `head` or `grep -q`, had stopped "
+    "reading. If that is intended, write `{ COMMAND || test $? = 141; } | head`",
 }
 _MISSING_SCRIPT_CODES = frozenset({2, 127})
 """The exit codes of shells and Python for a missing script."""
@@ -79,7 +75,7 @@ class ShellExecutor:
         """Return bash with its options, or an empty list if it is not installed. Installing it needs no restart."""
         if not self._bash:
             self._bash = shutil.which("bash", path=self._search_path)
-        return [self._bash, *STRICT_OPTIONS] if self._bash else []
+        return [self._bash, *_STRICT_OPTIONS] if self._bash else []
 
 
 def _with_exit_code_hints(result: Result, task: Task) -> Result:
@@ -99,8 +95,6 @@ def _exit_code_hints(code: int, task: Task) -> list[str]:
     hints = []
     if code in _EXIT_CODE_HINTS:
         hints.append(_EXIT_CODE_HINTS[code])
-    if code == _BROKEN_PIPE_CODE:
-        hints.append(_BROKEN_PIPE_HINT)
     elif code in _SIGNAL_CODES:
         hints.append(f"often: a command in the shell was ended by {signal_name(code - 128)}")
     if code == 127 and "\xa0" in spec.content:
@@ -112,7 +106,7 @@ def _exit_code_hints(code: int, task: Task) -> list[str]:
         hints.append(_how_to_fix_job(missing_file, spec))
     elif missing_file:
         hints.append(_how_to_send(missing_file, spec))
-    elif code in _EXIT_CODE_HINTS and "PATH" in spec.env:
+    elif code in (126, 127) and "PATH" in spec.env:
         hints.append(f"the task has a PATH of its own, {spec.env['PATH']}")
     return hints
 

@@ -6,7 +6,7 @@ Use dts_tools.crontab.parsing. Messages never quote a command, because it may co
 import re
 from collections.abc import Iterator
 
-from common.features.schedules.summary import CRON_SCRIPT
+from common.features.schedules.summary import CRON_SCRIPT, SH_LINE
 from common.text.phrases import phrase
 from common.text.syntax.shell import unquoted
 
@@ -19,7 +19,7 @@ _PERCENT = phrase("crontab.percent", "cron ends a command at the first % and pas
 
 
 def script_of(command: str, shell: str) -> str | list[str]:
-    """Return a task's content that runs the command in the home directory, like cron.
+    """Return a task's content that runs the command like cron: in the home directory, and in this shell.
 
     Raises ValueError if the command can't work.
     """
@@ -53,18 +53,18 @@ def script_of(command: str, shell: str) -> str | list[str]:
             mark += "_"
         lines = given.removesuffix("\n")
         text = f"cd\n{{ {first}\n}} <<'{mark}'\n{lines}\n{mark}"
-    return text if shell in SH else [shell, "-c", text]
+    return SH_LINE + text if shell in SH else [shell, "-c", text]
 
 
 def command_in(content: object) -> str | None:
     """Return the command, followed by its input, in a content that `script_of` made; None for any other content."""
     if isinstance(content, list) and len(content) == 3 and content[1] == "-c":
         content = content[2]
-    found = CRON_SCRIPT.fullmatch(content) if isinstance(content, str) else None
+    found = CRON_SCRIPT.fullmatch(content.removeprefix(SH_LINE)) if isinstance(content, str) else None
     return (found[1] or f"{found[2]}%{found[4]}") if found else None
 
 
-def notes_on(command: str) -> Iterator[str]:
+def notes_on(command: str, shell: str) -> Iterator[str]:
     """Yield a sentence for each part of the command that crons, or cron and dts, treat in a special way."""
     first, given = _split(command)
     code = unquoted(first)
@@ -74,6 +74,11 @@ def notes_on(command: str) -> Iterator[str]:
         yield phrase(
             "crontab.two-backslashes",
             r"\\ stays as it is, as in cronie. Debian's cron makes one backslash of it: for that, write one",
+        )
+    if "&>" in code and shell in SH:
+        yield phrase(
+            "crontab.background",
+            "on Debian, `&>` starts the command in the background, where dts kills it. Write `> FILE 2>&1`",
         )
     last = code.rstrip("; ").rpartition(";")[2]
     if _CONDITION.search(last) and "||" not in last:

@@ -264,7 +264,7 @@ def _entry(job: _Job, *, system: bool) -> CrontabEntry:
         mistakes = [mistake for mistake in mistakes_of_schedule(schedule) if "env" not in mistake.path]
         reasons = [without_list_advice(mistake.why) for mistake in mistakes]
         notes += [why.replace("`timezone: ", "`CRON_TZ=") if "`timezone: " in why else why for why in reasons]
-        message = _join_notes(*notes, *notes_on(command))
+        message = _join_notes(*notes, *notes_on(command, settings.shell))
         name, user = job.name and check_id(job.name), job.rest.split()[0] if system else ""
         return CrontabEntry(job.line, name, schedule, message, named=bool(name), user=user)
     except (InvalidSchedule, ValueError) as error:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable
 
-from common.features.admission.variables import BASH_VARIABLES, VARIABLES
+from common.features.admission.variables import VARIABLES
 from common.process.plugins import plugin_modules
 from common.store import keys as store_keys
 from dts_tools.doctor.history.invariants import INVARIANTS, RecordKind
@@ -61,12 +61,6 @@ def variables() -> str:
     return table(("variable", "is set", "value"), rows)
 
 
-def bash() -> str:
-    rows = [(f"`{name}`", f"`{portable}`") for name, portable in BASH_VARIABLES.items() if portable]
-    others = ", ".join(f"`{name}`" for name, portable in BASH_VARIABLES.items() if not portable)
-    return table(("variable", "in every shell"), [*rows, (others, "–")])
-
-
 def decisions() -> str:
     rows = [
         (f"[{path.name[:4]}]({path.name})", path.read_text(encoding="utf-8").partition("\n")[0].partition(". ")[2])
@@ -77,5 +71,5 @@ def decisions() -> str:
 
 GENERATORS: dict[str, Callable[..., str]] = {
     generator.__name__: generator
-    for generator in (bash, commands, decisions, invariants, keys, metrics, options, routes, rules, settings, variables)
+    for generator in (commands, decisions, invariants, keys, metrics, options, routes, rules, settings, variables)
 }

@@ -16,6 +16,7 @@ from common.features.schedules.cron_syntax import dialect_warning
 from common.features.schedules.day_fields import either_day_warning
 from common.features.schedules.runs import SCHEDULED_AT, TAG
 from common.features.schedules.schedule import Schedule
+from common.features.schedules.summary import is_bare_cron_line
 from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
@@ -67,6 +68,7 @@ def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
         yield from late_retries((*path, "startByNext"), schedule.task, longest)
     for subpath, task in tasks_by_path(schedule.task, schedule.workflow).items():
         yield from fixed_times((*path, *subpath), task)
+        yield from bare_cron_line((*path, *subpath), task)
 
 
 def fixed_times(path: Path, task: TaskSpec) -> Iterator[Mistake]:
@@ -75,6 +77,17 @@ def fixed_times(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         if time:
             why = phrase("schedule.one-time", "a fixed time fits only one run; write `{}`", instead)
             yield Mistake((*path, name), name, why)
+
+
+def bare_cron_line(path: Path, task: TaskSpec) -> Iterator[Mistake]:
+    """Yield a mistake for an imported crontab line that names no shell, because it would not run as in cron."""
+    if is_bare_cron_line(task.content):
+        english = (
+            "it begins like an imported crontab line, but would run in bash and stop at its first failure. "
+            "To run it as cron does, add the first line `#!/bin/sh` (in YAML, under `|`). "
+            "If it is not from a crontab, write `cd ~` instead of `cd`"
+        )
+        yield Mistake((*path, "content"), "cd", phrase("schedule.bare-cron-line", english))
 
 
 def zone_warning(name: str) -> str:

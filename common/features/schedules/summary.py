@@ -10,6 +10,8 @@ from common.domain.task_limits import DEFAULT_TIMEOUT
 
 CRON_SCRIPT = re.compile(r"cd; (.*)|cd\n\{ ([^\n]*)\n\} <<'(DTS_INPUT_*)'\n(.*)\n\3", re.DOTALL)
 """What `dts schedule import` makes of a line: its command; or its command, an end mark and its input."""
+SH_LINE = "#!/bin/sh\n"
+"""The first line of that script. Without it, the command would run in bash, and stop at its first failure."""
 _SHELL = re.compile(r"((/usr(/local)?)?/bin/)?(ba|da|a|z|k)?sh")
 
 
@@ -47,11 +49,16 @@ def steps_by_timeout(timeouts: Mapping[str, float]) -> list[tuple[float, list[st
     return sorted(steps.items(), key=lambda pair: (-len(pair[1]), pair[0] != DEFAULT_TIMEOUT))
 
 
+def is_bare_cron_line(content: object) -> bool:
+    """Return whether this is the script of an imported crontab line, but without a first line that names its shell."""
+    return isinstance(content, str) and content.startswith("cd") and bool(_cron_line(content))
+
+
 def _cron_line(content: str | Sequence[str]) -> str:
     """Return an imported command as it was written in the crontab; '' for any other content."""
     if len(content) == 3 and content[1] == "-c" and _SHELL.fullmatch(content[0]):
         content = content[2]
-    found = CRON_SCRIPT.fullmatch(content) if isinstance(content, str) else None
+    found = CRON_SCRIPT.fullmatch(content.removeprefix(SH_LINE)) if isinstance(content, str) else None
     if not found or "\n" in (found[1] or ""):
         return ""
     lines = f"{found[2]}\n{found[4]}" if found[3] else found[1]

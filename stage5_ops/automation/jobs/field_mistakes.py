@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import no_effect, notify_mistakes
 from common.features.admission.mistake import Mistake, Path
-from common.features.schedules.mistakes import fixed_times, zone_warning
+from common.features.schedules.mistakes import bare_cron_line, fixed_times, zone_warning
 from common.features.workflows.function_names import tasks_by_path
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
@@ -54,6 +54,7 @@ def _of_runs(job: Job) -> Iterator[Mistake]:
 
 def _of_task(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     yield from fixed_times(path, task)
+    yield from bare_cron_line(path, task)
     if getattr(task, "on_each", False) and task.on_agent_lost == "requeue":
         english = "a step with `onEach` fails if its agent is lost; write `wait` or `fail`"
         yield Mistake((*path, "onAgentLost"), "onAgentLost", phrase("effect.requeue", english))

@@ -61,8 +61,8 @@ def test_it_runs_like_in_cron() -> None:
 def test_blanks_after_a_command_do_not_matter_unless_they_are_escaped() -> None:
     found = by_id("@daily /opt/one --all \t\n@daily /opt/two \\ \t\n")
     assert [one.schedule and one.schedule.task.content for one in found.values()] == [
-        "cd; /opt/one --all",
-        "cd; /opt/two \\ ",
+        "#!/bin/sh\ncd; /opt/one --all",
+        "#!/bin/sh\ncd; /opt/two \\ ",
     ]
 
 
@@ -123,12 +123,12 @@ def test_a_word_that_may_be_a_user_or_a_program_is_not_guessed_at(text: str) -> 
 )
 def test_commands_stay_whole_if_a_line_cannot_have_a_user(commands: list[str]) -> None:
     found = parse_crontab("\n".join(f"0 3 * * * {command}" for command in commands), "UTC")
-    assert [content_of(entry) for entry in found] == [f"cd; {command}" for command in commands]
+    assert [content_of(entry) for entry in found] == [f"#!/bin/sh\ncd; {command}" for command in commands]
 
 
 def test_in_a_system_crontab_any_name_is_a_user_but_a_path_is_not() -> None:
     found = parse_crontab("5 2 * * * deploy /opt/b\n5 2 * * * sun -n /opt/c\n@daily /opt/d all", "UTC", system=True)
-    assert [content_of(entry) for entry in found] == ["cd; /opt/b", "cd; /opt/c", None]
+    assert [content_of(entry) for entry in found] == ["#!/bin/sh\ncd; /opt/b", "#!/bin/sh\ncd; /opt/c", None]
     assert "needs a user" in found[2].message
 
 
@@ -201,7 +201,7 @@ def test_the_extensions_of_cronie_have_their_effect() -> None:
     a, b = (entry.schedule for entry in by_id(text).values())
     assert a
     assert b
-    assert (a.cron, a.timezone, a.jitter, a.task.content) == ("5 4 * * *", "Asia/Tokyo", 600, "cd; /opt/a")
+    assert (a.cron, a.timezone, a.jitter, a.task.content) == ("5 4 * * *", "Asia/Tokyo", 600, "#!/bin/sh\ncd; /opt/a")
     assert (b.timezone, b.jitter) == ("Europe/Berlin", 0)
 
 

@@ -77,8 +77,8 @@ def test_equal_lines_are_told_apart_by_their_settings(store: Store) -> None:
 
 
 def test_the_ids_of_version_0_2_0_are_kept_also_after_an_edit(store: Store) -> None:
-    store.has_from_0_2_0("backup-6d1f0a", "0 1 * * *", "cd; /opt/backup --all")
-    store.has_from_0_2_0("backup-09be72", "0 2 * * *", "cd; /opt/backup --small")
+    store.has_from_0_2_0("backup-6d1f0a", "0 1 * * *", "#!/bin/sh\ncd; /opt/backup --all")
+    store.has_from_0_2_0("backup-09be72", "0 2 * * *", "#!/bin/sh\ncd; /opt/backup --small")
     assert store.imports(ALL, SMALL) == ["keep backup-6d1f0a", "keep backup-09be72"]
     later = [line.replace("0", "30", 1) for line in (ALL, SMALL)]
     assert store.imports(*later, replace=True) == ["change backup-6d1f0a", "change backup-09be72"]
@@ -94,9 +94,9 @@ def test_a_source_can_be_named_together_with_an_edit(store: Store) -> None:
 
 
 def test_lines_that_version_0_2_0_misread_are_corrected_in_place(store: Store) -> None:
-    store.has_from_0_2_0("root", "5 1 * * *", "cd; root /opt/a")
-    store.has_from_0_2_0("deploy", "5 2 * * *", "cd; deploy /opt/b")
-    store.has_from_0_2_0("hello", "0 3 * * *", "cd; -s hello ops@example.com")
+    store.has_from_0_2_0("root", "5 1 * * *", "#!/bin/sh\ncd; root /opt/a")
+    store.has_from_0_2_0("deploy", "5 2 * * *", "#!/bin/sh\ncd; deploy /opt/b")
+    store.has_from_0_2_0("hello", "0 3 * * *", "#!/bin/sh\ncd; -s hello ops@example.com")
     lines = ("5 1 * * * root /opt/a", "5 2 * * * deploy /opt/b")
     assert store.imports(*lines, system=True, replace=True) == ["change root", "change deploy"]
     assert store.imports(*lines, system=True) == ["keep root", "keep deploy"]
@@ -170,7 +170,7 @@ RENEW = "sleep 60 && certbot renew"
 
 @pytest.mark.parametrize("old", ["sleep", "sleep-certbot"])
 def test_an_id_of_an_earlier_version_stays(store: Store, old: str) -> None:
-    store.has_from_0_2_0(old, "0 3 * * *", f"cd; {RENEW}")
+    store.has_from_0_2_0(old, "0 3 * * *", f"#!/bin/sh\ncd; {RENEW}")
     assert store.imports(f"0 3 * * * {RENEW}") == [f"keep {old}"]
     assert store.imports(f"5 4 * * * {RENEW} -q", replace=True, labels={"host": "a"}) == [f"change {old}"]
     assert store.imports(f"5 4 * * * {RENEW} -q", replace=True, labels={"host": "b"}) == [f"refuse {old}"]
@@ -178,6 +178,6 @@ def test_an_id_of_an_earlier_version_stays(store: Store, old: str) -> None:
 
 @pytest.mark.parametrize("other", ["web1-sleep", "web1-certbot"])
 def test_a_forgotten_prefix_is_noticed_with_old_and_new_ids(store: Store, other: str) -> None:
-    store.has_from_0_2_0(other, "0 3 * * *", f"cd; {RENEW}")
+    store.has_from_0_2_0(other, "0 3 * * *", f"#!/bin/sh\ncd; {RENEW}")
     assert store.imports(f"0 3 * * * {RENEW}") == ["refuse certbot"]
     assert store.imports(f"0 3 * * * {RENEW}", prefix="web1-") == [f"keep {other}"]

@@ -53,7 +53,7 @@ def test_lines_are_stored_after_the_preview_and_only_once(browser: Browser, back
     assert "These lines were not imported: 2." in page
     backup = stored(backend)["backup"]
     assert (backup["cron"], backup["timezone"], backup["startByNext"]) == ("30 2 * * *", "Asia/Shanghai", True)
-    assert (backup["task"]["content"], backup["task"]["labels"]) == ("cd; /opt/backup", {"dts.agent": "db1"})
+    assert (backup["task"]["content"], backup["task"]["labels"]) == ("#!/bin/sh\ncd; /opt/backup", {"dts.agent": "db1"})
     assert "There is nothing to import" in preview(browser).text
 
 

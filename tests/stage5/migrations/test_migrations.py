@@ -22,6 +22,7 @@ from tests.stage5.automation.open_work.nights import DAY, MONDAY, Nights
 from tests.stage5.hosting.backup.helpers import contents, driver_on, dts
 from tests.support.clock import StoreClock
 from tests.support.migrations import migrate
+from tests.support.mistakes import by_older_release
 
 ABOVE_ALL_EPOCHS = "9" * 19
 
@@ -37,6 +38,8 @@ def fill_like_an_earlier_release(redis: Redis) -> TaskStore:
     nights.fail("pay", MONDAY)
     nights.put_job({"jobId": "push", "task": {"content": "x"}})
     nights.put_job({"jobId": "release", "workflow": {"tasks": {"push": {"job": "push"}}}, "approval": {}})
+    with by_older_release():
+        nights.put_job({"jobId": "imported", "task": {"content": "cd; /opt/backup"}})
     for job_id in ("pay", "push", "release"):
         redis.hdel(f"job:{job_id}", "trusted")
     redis.delete("works:dated", "scheduler:epoch", "store:format")
@@ -57,6 +60,7 @@ def assert_is_migrated(redis: Redis) -> None:
     assert trusted == ["push", "release"]
     assert redis.hget("job:push", "trusted") == redis.hget("job:push", "digest")
     assert redis.hkeys("works:dated") == ["pay"]
+    assert "#!/bin/sh" in str(redis.hget("job:imported", "spec"))
 
 
 def test_the_list_leads_to_the_format_without_a_gap() -> None:
@@ -91,7 +95,8 @@ def test_an_earlier_store_is_migrated_once_and_shows_each_step(redis: Redis) -> 
     store = fill_like_an_earlier_release(redis)
     lines = migrate(store)
     assert_is_migrated(redis)
-    assert {line.partition(":")[0] for line in lines} == {f"migrating to format {n} of 6" for n in (3, 4, 5, 6)}
+    expected = {f"migrating to format {migration.format} of {FORMAT}" for migration in MIGRATIONS}
+    assert {line.partition(":")[0] for line in lines} == expected
     assert migrate(store) == []
 
 

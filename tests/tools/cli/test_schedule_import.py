@@ -40,11 +40,11 @@ def test_an_edited_line_changes_its_schedule_only_with_replace(dts: Dts) -> None
     assert refused.exit_code == ExitCode.USAGE
     assert "line 2 is left out: backup-small exists and differs in task.content" in refused.stderr
     assert "scheduleId: backup-small\n" in imported(dts, edited, "--dry-run").stdout
-    assert stored(dts)["backup-small"]["task"]["content"] == "cd; /opt/backup --small"
+    assert stored(dts)["backup-small"]["task"]["content"] == "#!/bin/sh\ncd; /opt/backup --small"
     done = imported(dts, edited, "--replace")
     assert done.exit_code == ExitCode.OK
     assert answers(done) == {"backup-all": "unchanged", "backup-small": "changed", "report": "unchanged"}
-    assert stored(dts)["backup-small"]["task"]["content"] == "cd; /opt/backup --tiny"
+    assert stored(dts)["backup-small"]["task"]["content"] == "#!/bin/sh\ncd; /opt/backup --tiny"
 
 
 def test_leftovers_are_named_and_only_prune_deletes_those_of_its_source(dts: Dts) -> None:
@@ -77,7 +77,7 @@ def test_an_empty_or_unclear_crontab_ends_with_2_and_says_why(dts: Dts, tmp_path
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 def test_a_crontab_may_be_saved_by_windows(dts: Dts, encoding: str) -> None:
     assert imported(dts, "# Büro\r\n0 3 * * * /opt/report\r\n".encode(encoding)).exit_code == ExitCode.OK
-    assert stored(dts)["report"]["task"]["content"] == "cd; /opt/report"
+    assert stored(dts)["report"]["task"]["content"] == "#!/bin/sh\ncd; /opt/report"
 
 
 def test_without_a_label_there_is_a_warning_if_agents_are_on_several_machines(dts: Dts) -> None:

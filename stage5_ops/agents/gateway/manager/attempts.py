@@ -23,6 +23,7 @@ from stage1_mvp.agent.store_report import stored_result_log_entries
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
+from stage5_ops.agents.gateway.manager.strict_scripts import StrictScripts
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
 from stage5_ops.base.agent_api.conversion import (
@@ -49,6 +50,7 @@ class JoinedAttempts:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._gateway = store, GatewayStore(store)
         self._needs = JoinedNeeds(store)
+        self._strict_scripts = StrictScripts(store)
 
     def start(self, who: Identity, request: protocol.StartRequest) -> Pipelined[protocol.StartAnswer]:
         """Store the results that the request brings, and ask the start gate."""
@@ -64,7 +66,10 @@ class JoinedAttempts:
         ]
         log_by_outcome(log, "asked to start", log_entries, agent=who.agent, boot=request.boot)
         needed = yield from self._needs.of_granted([task for _, task in answers if task])
-        grants = [_grant(answer, task) for answer, task in answers]
+        grants = [
+            _grant(answer, task and self._strict_scripts.for_agent(task, who.agent, request.boot))
+            for answer, task in answers
+        ]
         return protocol.StartAnswer(grants=grants, ends=reported, needed=needed)
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> Pipelined[protocol.OutputAnswer]:

@@ -1,0 +1,10 @@
+-- set_fields: sets fields of one hash, even in a full store.
+-- Returns OK
+local Tools = require 'lib.tools'
+
+-- The arguments are the names and values of the fields.
+local hash = KEYS[8]
+
+Tools.allow_when_full()
+redis.call('HSET', hash, unpack(ARGV, 3))
+return 'OK'
