@@ -61,6 +61,10 @@ class TaskSpec(AllFields):
 
     model_config = ConfigDict(json_schema_extra=_add_description)
 
+    def given_retries(self) -> dict[str, int]:
+        """Return the field `retries` if it was set to 0. That turns retries off on purpose, despite a `retryDelay`."""
+        return {"retries": 0} if not self.retries and "retries" in self.model_fields_set else {}
+
     def digest(self) -> str:
         """Return a short hash that is equal for equal requests, even if their JSON differs (F-MGR-03)."""
         values = self.__dict__
@@ -93,8 +97,8 @@ class Submission(RequestFields, TaskSpec):
         return needs
 
     def as_request(self) -> dict[str, Any]:
-        """Return the submission as a JSON object, without defaults, except a priority that was set."""
-        return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority()
+        """Return the submission as a JSON object, without defaults, except a priority or retries that were set."""
+        return self.model_dump(by_alias=True, exclude_defaults=True) | self.given_priority() | self.given_retries()
 
     def digest(self) -> str:
         """Return a short hash of this request, by which the store recognizes a repeated submission in one project."""

@@ -9,9 +9,11 @@ from functools import cache
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
+from common.features.admission.variable_mistakes import relies_on
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
 from common.features.notifications.receivers import secrets_of_receivers
+from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.flows.budget import check_budget
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.jobs.origin import Origin
@@ -59,6 +61,7 @@ class Admission(stage5.Admission):
         check_agents(self._store, work)
         self._check_machines(work)
         self._require_steps_feature(work)
+        _check_scheduled_time(work)
         # These tasks are unrelated, and a refusal by one of the checks below would stop all of them.
         if work.way is Way.RETRY_MANY:
             return
@@ -216,6 +219,21 @@ def _is_by_task(work: Work) -> bool:
     if not parts:
         return False
     return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts)
+
+
+def _check_scheduled_time(work: Work) -> None:
+    """Refuse the run of a job whose command needs TASK_SCHEDULED_AT, if no schedule has started it."""
+    if work.way is not Way.RUN:
+        return
+    english = (
+        "the job {0} reads TASK_SCHEDULED_AT, which is empty in a run that no schedule starts. "
+        "Start it with `dts schedule run`, or give the job `params: {{day: {{type: date, default: today}}}}` "
+        "and read PARAM_DAY instead"
+    )
+    for task in work.tasks:
+        # The condition of a step may exclude such runs.
+        if (run := _run_of(task)) and vars(task).get("only_if") in (None, True) and relies_on(task, SCHEDULED_AT):
+            raise work.refusal(phrase("job.scheduled-at", english, run.job_id))
 
 
 def _check_submits(store: TaskStore, work: Work) -> None:

@@ -3,7 +3,7 @@
 What must be atomic is checked by the scripts that store the work: the limit of waiting tasks, and approvals.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Protocol
 
 from common.domain.errors import InvalidTask
@@ -11,7 +11,7 @@ from common.domain.status import Status
 from common.domain.task import Submission, Task
 from common.features.admission.checks import mistakes_of_task
 from common.features.admission.refusal import refuse, refused
-from common.features.admission.variables import INHERITED_BY_CHILD
+from common.features.admission.variables import When
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
@@ -49,8 +49,14 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
     """Like `admit`, for tasks that somebody submits outside a workflow, schedule or job. Refuses their mistakes."""
     admit(store, tasks)
+    # A child was checked as it was written. What it has inherited since is not its mistake.
+    refuse_task_mistakes(store, [task for task in tasks if not task.is_by_task])
+
+
+def refuse_task_mistakes(store: BasicStore, tasks: Sequence[Submission], around: Collection[When] = ()) -> None:
+    """Raise InvalidTask for the first new task that has a mistake. `around` is as for `mistakes_of_task`."""
     for task in tasks:
-        mistakes = refused(mistakes_of_task(task, around=INHERITED_BY_CHILD if task.is_by_task else ()))
+        mistakes = refused(mistakes_of_task(task, around=around))
         # The store can have such a task from before a rule. Repeating its request must still be safe.
         if mistakes and not store.has_id_of(task):
             refuse(mistakes, InvalidTask)

@@ -12,7 +12,6 @@ from common.features.admission.field_mistakes import field_mistakes
 from common.features.admission.http_mistakes import http_mistakes
 from common.features.admission.mistake import MOST, Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
-from common.features.admission.time_mistakes import time_mistakes
 from common.features.admission.variable_mistakes import variable_mistakes
 from common.features.admission.variables import When
 from common.text.phrases import phrase
@@ -28,7 +27,6 @@ def mistakes_of_task(
     `parameters` are those of its job.
     """
     yield from field_mistakes(path, task)
-    yield from time_mistakes(path, task)
     yield from shell_mistakes(path, task)
     yield from variable_mistakes(path, task, around)
     if task.http:

@@ -1,36 +1,30 @@
 """Finds fields of tasks and steps that do nothing, or not what their names say."""
 
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches
 
 from common.domain.task import Submission, TaskSpec
+from common.domain.task_fields import MAX_TIMEOUT
 from common.domain.task_limits import CALL, DEFAULT_TIMEOUT
-from common.features.admission.mistake import Advice, Mistake, Path, unless_ignored
-from common.features.admission.time_mistakes import timeout_for
+from common.features.admission.mistake import Advice, Mistake, Path
 from common.features.admission.variables import RESERVED
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.stage5.rates import CEILING, Rate
 from common.features.stage5.run_warnings import two_rates
+from common.text.durations import duration_text
 from common.text.patterns import lazy_pattern
 from common.text.phrases import phrase
-from common.text.syntax.expansion import COMMENT
-from common.text.syntax.ignores import Kind
 
 _SELECTOR = lazy_pattern(r"[*?|]|&&|^[!^~<>]|[!<>]$|:[!&]|\[\w+[-:]\w+\]|^not ")
-_RETURNS_NUL = lazy_pattern(r"(?:-print0|--null|--zero| -z)\b[^\n|;&]{0,200}>\W{1,5}TASK_RETURN")
 _STRATEGIES = ("random", "round-robin", "least-load", "weighted", "consistent-hash", "label-match")
 """The built-in strategies. Only schedulers know the custom ones."""
-_LOCKS_ITSELF = lazy_pattern(r"""\bflock(?: -[\w-]+| \d+){0,9} "?\$0\b""")
 _RETRY_DELAY = TaskSpec.model_fields["retry_delay"].default
 
 
 def field_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the fields of the task or step at `path`."""
-    if task.returns == "lines" and _RETURNS_NUL.search(COMMENT.sub("", str(task.content))):
-        english = "`returns: lines` fails on NUL characters; write one item on each line, like `find -print`"
-        mistake = Mistake((*path, "content"), "TASK_RETURN", phrase("job.nul-lines", english))
-        yield from unless_ignored(task, Kind.VARIABLE, mistake)
     if warning := strategy_warning(task):
         yield Advice((*path, "strategy"), task.strategy, warning)
     # Each submitted task is checked, so a plain one skips the calls.
@@ -55,8 +49,7 @@ def no_effect(path: Path, neighbour: str) -> Mistake:
 
 def _retry_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     delay, longest = 0 if task.retry_delay == _RETRY_DELAY else task.retry_delay, task.max_retry_delay
-    # A written `retries: 0` turns retries off on purpose, for example for one call of a function.
-    if not task.retries and "retries" not in task.model_fields_set:
+    if not task.retries and not task.given_retries():
         fixed = task.backoff == "fixed"
         given = {"retryOn": task.retry_on, "retryDelay": delay, "maxRetryDelay": longest, "backoff": fixed}
         if field := next(filter(given.get, given), ""):
@@ -111,16 +104,12 @@ def _start_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         english = "counts from the submission, not from the end of {}. For a pause, need a task that runs `sleep {}`"
         why = phrase("effect.delay", english, task.needs[0], f"{task.delay:.10g}")
         if task.delay >= DEFAULT_TIMEOUT:
-            why = phrase("effect.long-delay", "{}, with `timeout: {}`", why, timeout_for(task.delay))
+            timeout = duration_text(math.ceil(min(task.delay + DEFAULT_TIMEOUT, MAX_TIMEOUT)))
+            why = phrase("effect.long-delay", "{}, with `timeout: {}`", why, timeout)
         yield Mistake((*path, "delay"), "delay", why)
     if task.when == "always" and not task.needs:
         english = "this task starts at once; list the tasks that it follows in `needs`"
         yield Mistake((*path, "when"), "when", phrase("effect.no-needs", english))
-    if "flock" in task.content and _LOCKS_ITSELF.search(COMMENT.sub("", str(task.content))):
-        english = (
-            "each attempt has its own copy of the script, so this lock excludes no other task; use `limits` instead"
-        )
-        yield Mistake((*path, "content"), "flock", phrase("effect.flock", english))
     if task.env or task.secrets or task.secret_files:
         for field, variables in (("env", task.env), ("secrets", task.secrets), ("secretFiles", task.secret_files)):
             for name in sorted(variables.keys() & RESERVED):

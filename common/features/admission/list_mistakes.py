@@ -3,7 +3,9 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
+from common.features.admission.variables import VARIABLES
 from common.text.phrases import phrase
 from common.text.syntax.word_lists import are_commands, is_command_line, shell_syntax
 
@@ -12,16 +14,17 @@ _LONGEST_ITEM = 1000
 _SPECIAL = re.compile(r"""[ \t\n'"`\\$&|;<>(){}\[\]#]""")
 
 
-def list_mistakes(path: Path, content: Sequence[str], args: Sequence[str]) -> Iterator[Mistake]:
+def list_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield a mistake if the list of the task at `path` is written like a script."""
-    words = _checked_part([*content, *args])
+    content = task.content
+    words = _checked_part([*content, *task.args])
     english = (
         "a list is one program and its arguments, not a list of commands. "
         "Write `content` as one text, with `&&` between the commands; if the rest are arguments, move them to `args`"
     )
     if is_command_line(words[0]) or are_commands(words[: len(content)]):
         yield Mistake((*path, "content"), "content", phrase("shell.list-of-commands", english))
-    elif found := shell_syntax(words):
+    elif found := shell_syntax(words, {*VARIABLES, *task.env, *task.secrets, *task.secret_files}):
         index, written = found
         field = "content"
         if index >= len(content):

@@ -12,13 +12,19 @@ from common.features.admission.list_mistakes import as_script, list_mistakes
 from common.features.admission.mistake import Advice, Mistake, Path, unless_ignored
 from common.text.patterns import lazy_pattern
 from common.text.phrases import phrase
-from common.text.syntax.arguments import READS_ARGUMENTS, drops_arguments, how_to_pass_arguments, is_one_word
+from common.text.syntax.arguments import (
+    MAY_READ_ARGUMENTS,
+    READS_ARGUMENTS,
+    drops_arguments,
+    how_to_pass_arguments,
+    is_one_word,
+)
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
 from common.text.syntax.word_lists import is_plain, script_index
 
-_WORTH_CHECKING = lazy_pattern(r"[&\x80-\uffff]|dts:|docker|podman|nerdctl")
+_WORTH_CHECKING = lazy_pattern(r"[&\x80-\uffff]|docker|podman|nerdctl")
 """Each mistake in the text of a script contains one of these. Most commands don't, which keeps a batch fast."""
 _USUAL_NAME = lazy_pattern(r"(?:/\S*/)?(?:ba|da|z|k)?sh|_|-{0,2}")
 """What people pass as $0 in `sh -c SCRIPT NAME ARGUMENT`."""
@@ -32,12 +38,7 @@ def shell_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     """Yield the mistakes in the command and the variables of the task or step at `path`."""
     if task.env:
         yield from _env_mistakes(path, task)
-    if not _is_worth_checking(task):
-        return
-    if not ignored(task.content).issubset(Kind):
-        english = "a comment `# dts: ignore[KIND]` has no known kind, so it has no effect. The kinds are: {}"
-        yield Mistake((*path, "content"), "dts:", phrase("shell.ignore-unknown", english, ", ".join(Kind)))
-    if task.type == "SHELL" and task.content:
+    if task.type == "SHELL" and task.content and _is_worth_checking(task):
         yield from _command_mistakes(path, task)
 
 
@@ -80,7 +81,7 @@ def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     content = task.content
     if isinstance(content, list):
         if Kind.PLAIN_TEXT not in ignored(content):
-            yield from list_mistakes(path, content, task.args)
+            yield from list_mistakes(path, task)
         content = [*content, *task.args]
     shell, script = shell_and_script(content)
     if shell:
@@ -109,7 +110,8 @@ def _lost_arguments(task: TaskSpec, script: str) -> str:
             return phrase("shell.args-name", english)
     if task.args and isinstance(task.content, str) and drops_arguments(task.content) and is_one_word(task.content):
         return how_to_pass_arguments(task.content)
-    if not arguments or READS_ARGUMENTS.search(expanded(script)):
+    code = expanded(script)
+    if not arguments or READS_ARGUMENTS.search(code) or MAY_READ_ARGUMENTS.search(code):
         return ""
     english = (
         "the shell gets them as $1, $2 …, and the command does not use those. "

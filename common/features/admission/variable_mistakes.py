@@ -44,15 +44,15 @@ _ADVICE = {
 def variable_mistakes(path: Path, task: TaskSpec, around: Collection[When] = ()) -> Iterator[Mistake]:
     """Yield the missing variables. `around` has the conditions that its workflow, schedule or job may fulfil."""
     for name, read in _reads(task):
-        if read is not Read.EMPTY_DEFAULT and (why := _why_missing(task, name, read, around)):
+        if why := _why_missing(task, name, read, around):
             yield from unless_ignored(task, Kind.VARIABLE, Mistake((*path, "content"), name, why))
 
 
-def relies_on(task: TaskSpec, name: str, *, except_by: Read = Read.EMPTY_DEFAULT) -> bool:
+def relies_on(task: TaskSpec, name: str) -> bool:
     """Return whether the script reads a variable of dts that it neither sets nor tests itself."""
     if task.http:
         return name not in task.env and any(name in variables_in(text) for _, text in texts_in(task.http))
-    return name in str(task.content) and any(found == name and read is not except_by for found, read in _reads(task))
+    return name in str(task.content) and name in dict(_reads(task))
 
 
 def return_warning(task: TaskSpec) -> str:
@@ -70,10 +70,21 @@ def why_not_set(task: TaskSpec, name: str, around: Collection[When]) -> str:
 
 
 def _reads(task: TaskSpec) -> list[tuple[str, Read]]:
-    text = task.content if isinstance(task.content, str) else " ".join(task.content)
-    if not ("$" in text or "env" in text) or task.type not in ("SHELL", "PYTHON"):
+    """Return the variables of dts and bash among `unset_variables`."""
+    text = _text_of(task)
+    if not ("$" in text or "env" in text) or not _WORTH_CHECKING.search(text):
         return []
-    if not _WORTH_CHECKING.search(text) or Kind.VARIABLE in ignored(text):
+    return [(name, read) for name, read in unset_variables(task) if _WORTH_CHECKING.match(name)][:_MOST_READS]
+
+
+def _text_of(task: TaskSpec) -> str:
+    return task.content if isinstance(task.content, str) else " ".join(task.content)
+
+
+def unset_variables(task: TaskSpec) -> list[tuple[str, Read]]:
+    """Return the variables that the script relies on, and that the task's own fields don't set."""
+    text = _text_of(task)
+    if task.type not in ("SHELL", "PYTHON") or Kind.VARIABLE in ignored(text):
         return []
     if task.type == "PYTHON" or "python" in str(interpreter_of(text)):
         reads = relied_on(text, is_shell=False)
@@ -83,7 +94,7 @@ def _reads(task: TaskSpec) -> list[tuple[str, Read]]:
         # Without a shell, only programs like printenv and Python read variables.
         reads = relied_on(split_script(task.content)[0] or text.replace("$", ""), is_shell=True)
     given = {*task.env, *task.secrets, *task.secret_files}
-    return [(name, read) for name, read in reads if name not in given and _WORTH_CHECKING.match(name)][:_MOST_READS]
+    return [(name, read) for name, read in reads if name not in given]
 
 
 def _why_missing(task: TaskSpec, name: str, read: Read, around: Collection[When]) -> str:
@@ -92,7 +103,7 @@ def _why_missing(task: TaskSpec, name: str, read: Read, around: Collection[When]
     if name in VARIABLES:
         return why_not_set(task, name, around)
     # Other names may come from a file that the script loads.
-    if not name.startswith(("PARAM_", "TASK_", "DTS_")) or _loads_variables(split_script(task.content)[0]):
+    if not name.startswith(("PARAM_", "TASK_", "DTS_")) or loads_variables(split_script(task.content)[0]):
         return ""
     if name.startswith("PARAM_"):
         is_set = When.PARAMETER in around or name in map(variable_of, getattr(task, "param_names", ()))
@@ -101,7 +112,8 @@ def _why_missing(task: TaskSpec, name: str, read: Read, around: Collection[When]
 
 
 @lru_cache(maxsize=1)
-def _loads_variables(script: str) -> bool:
+def loads_variables(script: str) -> bool:
+    """Return whether a script may get any variable from elsewhere, for example with `source`."""
     return bool(_SOURCES.search(script))
 
 

@@ -27,7 +27,7 @@ class When(Enum):
     CHILD = "for each secret of the task that has submitted this one"
 
 
-INHERITED_BY_CHILD = (When.FILES, When.CHILD)
+INHERITED_BY_CHILD = (When.FILES, When.CHILD, When.PARAMETER, When.SCHEDULE)
 """The conditions that a task may fulfil for the tasks that it submits."""
 
 

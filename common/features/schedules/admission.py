@@ -21,13 +21,18 @@ from common.store.tasks import TaskStore
 
 
 def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
-    """Call `admit` for a schedule that is about to be stored, and refuse its mistakes if it is new or has changed."""
+    """Call `admit` for a schedule that is about to be stored."""
     project = read_project_of(store.redis, store.keys, schedule_id)
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
     tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
     around = (schedule, workflow) if workflow else (schedule,)
     admit(store, Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project))
-    mistakes = refused(mistakes_of_schedule(schedule))
+
+
+def refuse_schedule_mistakes(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:
+    """Raise InvalidSchedule if a schedule that is new or has changed has a mistake. Call it after `admit_schedule`."""
+    among_jobs = stage5.JOBS.target(store).schedule_mistakes(schedule) if schedule.jobs else []
+    mistakes = refused([*mistakes_of_schedule(schedule), *among_jobs])
     if mistakes and _changes_stored(store, schedule_id, schedule):
         refuse(mistakes, InvalidSchedule)
 

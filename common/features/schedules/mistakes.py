@@ -1,14 +1,13 @@
 """Finds fields of schedules that do nothing, or give other times than were meant."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
-from itertools import islice, pairwise
+from itertools import chain
 
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import notify_mistakes
-from common.features.admission.mistake import Mistake, Path
-from common.features.admission.time_mistakes import late_retries
+from common.features.admission.mistake import Advice, Mistake, Path
 from common.features.admission.variables import When
 from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.schedules.cron import DAY
@@ -16,9 +15,9 @@ from common.features.schedules.cron_syntax import dialect_warning
 from common.features.schedules.day_fields import either_day_warning
 from common.features.schedules.runs import SCHEDULED_AT, TAG
 from common.features.schedules.schedule import Schedule
-from common.features.schedules.summary import is_bare_cron_line
+from common.features.schedules.summary import cron_line, is_bare_cron_line
 from common.features.schedules.timetable import Timetable
-from common.features.schedules.timing import LAST_DAY, UNITS, Interval, format_time, parse_interval
+from common.features.schedules.timing import LAST_DAY, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
 from common.text.durations import duration_text
@@ -28,16 +27,32 @@ _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("Ameri
 _SEASONS = [int(datetime(LAST_DAY.year, month, 1, tzinfo=UTC).timestamp()) for month in (1, 7)]
 """A time in each half of a year in which the newest rules of all zones apply."""
 _WEEKDAYS = ("MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN")
+_FROM_CRONTAB = frozenset({"cron", "timezone", "content", "env"})
 _RESULTS = frozenset({"failed", "recovered", "succeeded"})
 
 
 def mistakes_of_schedule(schedule: Timetable) -> Iterator[Mistake]:
     """Yield all mistakes of a timetable, or of a schedule that is not part of a job, with those of its tasks."""
-    yield from schedule_mistakes((), schedule)
-    if isinstance(schedule, Schedule):
-        tasks = tasks_by_path(schedule.task, schedule.workflow)
-        yield from task_mistakes(tasks, around={When.SCHEDULE, *files_of(schedule, schedule.workflow)})
-        yield from unused_files(tasks.values(), {(): schedule, ("workflow",): schedule.workflow})
+    if not isinstance(schedule, Schedule):
+        yield from schedule_mistakes((), schedule)
+        return
+    tasks = tasks_by_path(schedule.task, schedule.workflow)
+    findings = chain(
+        schedule_mistakes((), schedule),
+        task_mistakes(tasks, around={When.SCHEDULE, *files_of(schedule, schedule.workflow)}),
+        unused_files(tasks.values(), {(): schedule, ("workflow",): schedule.workflow}),
+    )
+    yield from unless_imported(schedule.task, findings)
+
+
+def unless_imported(task: TaskSpec | None, findings: Iterable[Mistake]) -> Iterator[Mistake]:
+    """Yield the findings. Those about an imported line of a crontab are only advice: it must go on as in cron."""
+    is_imported = task is not None and bool(cron_line(task.content)) and not is_bare_cron_line(task.content)
+    for finding in findings:
+        if is_imported and not _FROM_CRONTAB.isdisjoint(finding.path):
+            yield Advice(finding.path, finding.written, finding.why)
+        else:
+            yield finding
 
 
 def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
@@ -62,10 +77,6 @@ def schedule_mistakes(path: Path, schedule: Timetable) -> Iterator[Mistake]:
 def _run_mistakes(path: Path, schedule: Schedule) -> Iterator[Mistake]:
     yield from (Mistake((*path, *subpath), subpath[-1], why) for subpath, why in _run_warnings(schedule))
     yield from notify_mistakes((*path, "notify"), schedule.notify)
-    if schedule.start_by_next and schedule.task and schedule.task.retries:
-        times = islice(schedule.timing.sources[0].times(_SEASONS[0]), 10)
-        longest = max((later - earlier for earlier, later in pairwise(times)), default=0)
-        yield from late_retries((*path, "startByNext"), schedule.task, longest)
     for subpath, task in tasks_by_path(schedule.task, schedule.workflow).items():
         yield from fixed_times((*path, *subpath), task)
         yield from bare_cron_line((*path, *subpath), task)
@@ -96,9 +107,6 @@ def zone_warning(name: str) -> str:
         meant, fixed = _WITHOUT_SUMMER[name]
         english = "{} has no daylight saving time. Write `timezone: {}`, or {} for the same offset all year"
         return phrase("schedule.no-summer", english, name, meant, fixed)
-    if hours := re.fullmatch(r"Etc/GMT([-+][1-9]\d?)", name):
-        english = "{} is UTC{}, with the opposite sign. Write a zone name, like Europe/Berlin"
-        return phrase("schedule.zone-sign", english, name, f"{-int(hours[1]):+}")
     return ""
 
 
@@ -132,9 +140,10 @@ def _grid_warning(schedule: Timetable, interval: Interval) -> str:
         cron = f"{meant.minute} {meant.hour} * * {'*' if seconds == DAY else _WEEKDAYS[meant.weekday()]}"
         english = "it counts in UTC, whatever `timezone` says. For {} in {}, write `cron: {}` instead"
         return phrase("schedule.every-zone", english, f"{meant:%H:%M}", schedule.timezone, cron)
-    if schedule.offset or seconds < UNITS["h"]:
+    if schedule.offset:
         return ""
-    if start and start % seconds:
+    # With a shorter interval, `from` is usually just the time before which nothing may start.
+    if start and start % seconds and seconds >= DAY:
         english = (
             "it counts from 1970 in UTC and ignores clock changes, so its first time is {}. "
             "To count from `from`, add `offset: {}`; `offset: 0s` keeps the times"

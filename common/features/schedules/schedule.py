@@ -113,7 +113,7 @@ class Schedule(Timetable):
     def as_request(self) -> dict[str, Any]:
         """Return the `document`, with the defaults that have a meaning if they are written."""
         paused = {"paused": self.paused} if "paused" in self.model_fields_set else {}
-        return with_given_timeouts(self.document(), self.task, self.workflow) | self.given_zone() | paused
+        return with_given_retries(self.document(), self.task, self.workflow) | self.given_zone() | paused
 
     def check_size(self) -> None:
         """Raise InvalidSchedule if it is too large to be stored."""
@@ -138,15 +138,11 @@ def check_id(schedule_id: str) -> str:
     return schedule_id
 
 
-def with_given_timeouts(document: dict[str, Any], task: TaskSpec | None, workflow: Workflow | None) -> dict[str, Any]:
-    """Add each `timeout` that was written as the default to the document of a job or schedule.
-
-    A written one gets no warning about `lateAfter`.
-    """
+def with_given_retries(document: dict[str, Any], task: TaskSpec | None, workflow: Workflow | None) -> dict[str, Any]:
+    """Add each `retries: 0` that was written to the document of a job or schedule."""
     for path, step in tasks_by_path(task, workflow).items():
-        if "timeout" in step.model_fields_set:
-            fields = document["workflow"]["tasks"][path[-1]] if workflow else document["task"]
-            fields.setdefault("timeout", _whole(step.timeout))
+        fields = document["workflow"]["tasks"][path[-1]] if workflow else document["task"]
+        fields.update(step.given_retries())
     return document
 
 

@@ -7,6 +7,7 @@ from typing import Any, Literal, Protocol, TypeVar
 from redis import Redis
 
 from common.domain.task import Submission
+from common.features.admission.mistake import Mistake
 from common.features.schedules.decision import Decision, ScheduleState
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
@@ -33,8 +34,8 @@ class Jobs(Protocol):
     def schedule_warnings(self, schedule_id: str, schedule: Schedule) -> list[str]:
         """Call it before the schedule is stored. Returns a warning for each day that it would lose or do twice."""
 
-    def zone(self, job_id: str) -> str | None:
-        """Return the time zone of a job, or None if it has none or does not exist."""
+    def schedule_mistakes(self, schedule: Schedule) -> list[Mistake]:
+        """Return the mistakes that only the definitions of its jobs reveal."""
 
     def scheduled_run(
         self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust

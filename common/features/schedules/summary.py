@@ -32,7 +32,7 @@ def command_of(schedule: Mapping[str, Any]) -> str:
 
         return call_line(task["http"])
     content = task.get("content") or ""
-    return _cron_line(content) or (content if isinstance(content, str) else shlex.join(content))
+    return cron_line(content) or (content if isinstance(content, str) else shlex.join(content))
 
 
 def timeouts_of(definition: Mapping[str, Any]) -> dict[str, float]:
@@ -51,10 +51,10 @@ def steps_by_timeout(timeouts: Mapping[str, float]) -> list[tuple[float, list[st
 
 def is_bare_cron_line(content: object) -> bool:
     """Return whether this is the script of an imported crontab line, but without a first line that names its shell."""
-    return isinstance(content, str) and content.startswith("cd") and bool(_cron_line(content))
+    return isinstance(content, str) and content.startswith("cd") and bool(cron_line(content))
 
 
-def _cron_line(content: str | Sequence[str]) -> str:
+def cron_line(content: str | Sequence[str]) -> str:
     """Return an imported command as it was written in the crontab; '' for any other content."""
     if len(content) == 3 and content[1] == "-c" and _SHELL.fullmatch(content[0]):
         content = content[2]

@@ -1,17 +1,21 @@
 """Passes workflows through the admission (common.features.admission.admit)."""
 
+from collections.abc import Collection
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.admit import admit, why_id_is_foreign
+from common.features.admission.refusal import refuse, refused
+from common.features.admission.variables import When
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import callers_project, scope
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import JOBS
 from common.features.workflows import stage5
+from common.features.workflows.mistakes import mistakes_of_workflow
 from common.features.workflows.workflow import Workflow
 from dts_client.status import Submitted
 
@@ -31,6 +35,16 @@ def admit_run(store: "TaskStore", run: Run, way: Way = Way.SUBMIT) -> Run:
     features = [JOBS] if job or any(step.job or step.job_run for step in steps) else []
     admit(store, Work(way, InvalidWorkflow, steps, [run], job, features, project=run.project or DEFAULT_PROJECT))
     return cast(Run, stage5.ADMISSION.target(store).decide_inputs(run) if features else run)
+
+
+def refuse_workflow_mistakes(
+    store: "TaskStore", workflow_id: str, workflow: Workflow, around: Collection[When] = ()
+) -> None:
+    """Raise InvalidWorkflow if a new workflow has a mistake. `around` is as for `mistakes_of_task`."""
+    mistakes = refused(mistakes_of_workflow(workflow, around))
+    # The store can have such a workflow from before a rule. Repeating its request must still be safe.
+    if mistakes and not store.workflows([workflow_id])[0]:
+        refuse(mistakes, InvalidWorkflow)
 
 
 def with_project(store: "TaskStore", workflow: Workflow) -> Workflow:

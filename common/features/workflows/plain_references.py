@@ -10,10 +10,11 @@ from common.text.syntax.expansion import COMMENT
 Sources = Mapping[str, Container[str]]
 """The names that a reference could have after `task`, and after `from`."""
 _SOURCE_KEY = re.compile(
-    r"\$?(?:from[_-]?)?(?:task|step|job|need|output|result|ref|param|parameter|input)s?|(?:value_?)?from"
-    r"|form|taks|tsak",
+    r"(?:\$|from[_-]?)?(?:task|step|need|param|parameter)s?|(?:\$|from[_-]?)(?:job|output|result|ref|input)s?"
+    r"|\$?(?:value_?)?from|form|taks|tsak",
     re.IGNORECASE,
 )
+"""Keys like `job` and `output` are missing, because ordinary data has them too."""
 _BESIDE_SOURCE = frozenset({"at", "default", "path", "key", "field", "output"})
 _IN_QUOTES = re.compile(r"""\{ ?["']?(\w{1,20})["']?: ?["']?([\w.-]{1,100})["']?(?:, ?["']?at\b[^{}]{1,200})? ?\}""")
 _STEP_TEMPLATE = re.compile(

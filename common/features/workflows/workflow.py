@@ -191,7 +191,7 @@ class Workflow(MayBeRun):
         """Return the `document` with which it is submitted."""
         document = self.document()
         for name, task in self.tasks.items():
-            document["tasks"][name] |= task.given_priority()
+            document["tasks"][name] |= task.given_priority() | task.given_retries()
         return document
 
     def check_size(self) -> None:

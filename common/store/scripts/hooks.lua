@@ -832,9 +832,6 @@ function Hooks.retried.task(task, call)
   if task.job or task.tracked then
     Overlaps.on_retry(task)
   end
-  if task.job then
-    Runs.warn_of_missing_time(task)
-  end
   if task.itemOf then
     Items.on_item_retry(task.key, task.itemOf)
     task.needs = nil -- Its step waits for them.

@@ -10,7 +10,7 @@ from common.text.syntax.shell import CHECKED, shell_and_script
 
 ARGS_DROPPED = "args-dropped"
 READS_ARGUMENTS = re.compile(r"\$\{?[1-9@*#]|\b(?:getopts|shift|BASH_ARGV|argv|for \w++\s*+;?\s*+do)\b")
-_MAY_READ_ARGUMENTS = lazy_pattern(r"(?:^|[\n;&|({!]|\b(?:if|then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
+MAY_READ_ARGUMENTS = lazy_pattern(r"(?:^|[\n;&|({!]|\b(?:if|then|else|do))[ \t]*+(?:\.|source|eval)\s|\$\{!|/cmdline")
 _ONE_WORD = lazy_pattern(r"""(?:[\w./~+@:,${}-]|\\.|"[^"`(]*+"|'[^']*+')++""")
 _PLAIN_PATH = lazy_pattern(r"[\w./+-]{1,200}")
 _POSITIONAL = lazy_pattern(r"\$\{?[1-9@*#!]")
@@ -23,7 +23,7 @@ def drops_arguments(content: str | Sequence[str]) -> bool:
     if is_one_word(content):
         return not _POSITIONAL.search(content)
     shell, script = shell_and_script(content)
-    return bool(shell) and not (READS_ARGUMENTS.search(script) or _MAY_READ_ARGUMENTS.search(script))
+    return bool(shell) and not (READS_ARGUMENTS.search(script) or MAY_READ_ARGUMENTS.search(script))
 
 
 def is_one_word(command: str) -> bool:

@@ -1,4 +1,4 @@
-"""The comment `# dts: ignore[KIND]`, which turns off one kind of warning for a whole script."""
+"""The comment `# dts: ignore[KIND]`, which turns off one kind of check for a whole script."""
 
 import re
 from collections.abc import Sequence
@@ -10,13 +10,12 @@ _COMMENT = re.compile(r"#[ \t]*+dts:[ \t]*+ignore\b(?: ?\[([^\]\n#]{0,200}+)\])?
 
 
 class Kind(StrEnum):
-    """The warnings that a correct script can get."""
+    """The checks that can find text which its author means."""
 
     ARGS = "args"
     BACKGROUND = "background"
     CONTAINER = "container"
     PLAIN_TEXT = "plain-text"
-    TIMEOUT = "timeout"
     VARIABLE = "variable"
 
 

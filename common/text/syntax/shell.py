@@ -25,6 +25,7 @@ _END_OF_CODE = lazy_pattern(r"""(?<!<)<<(?!<)|['"]""")
 """A here-document, or a quote that does not end in the checked part."""
 _BACKGROUND = lazy_pattern(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
 """The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
+_PRINTED = lazy_pattern(r"\becho [^\n;&|<>]*+")
 _TYPOGRAPHIC = lazy_pattern("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
 
 
@@ -60,7 +61,7 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...
         english = "`&` starts a process in the background, but {}. Remove it, or quote it if it is text"
         found.append((Kind.BACKGROUND, "&", phrase("shell.background", english, ended)))
     found += [(Kind.CONTAINER, *mistake) for mistake in _container_mistakes(shell, script)]
-    if not code.isascii() and (character := _TYPOGRAPHIC.search(code)):
+    if not code.isascii() and (character := _TYPOGRAPHIC.search(_PRINTED.sub("", code))):
         english = "the command has typographic quotes, dashes or blanks, which a shell treats as letters. Retype them"
         found.append((Kind.PLAIN_TEXT, character[0], phrase("shell.typographic", english)))
     return tuple(found)

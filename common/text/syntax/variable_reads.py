@@ -1,4 +1,4 @@
-"""Finds the variables that a script relies on: it reads them, and neither sets nor tests them."""
+"""Finds the variables that a script relies on: it reads them without a default, and neither sets nor tests them."""
 
 import re
 from collections.abc import Iterator
@@ -17,8 +17,6 @@ class Read(Enum):
 
     EXPANSION = auto()
     """$NAME in the script's own shell."""
-    EMPTY_DEFAULT = auto()
-    """${NAME:-}."""
     INNER = auto()
     """In the quoted code of a trap, an inner shell or an inner Python."""
     LOOKUP = auto()
@@ -28,12 +26,11 @@ class Read(Enum):
 
 
 _EXPANSION = lazy_pattern(r"\$\$|\$(\w++)|\$\{#?(\w++)(?!(?:\[\w\])?:?[-+=?])", re.ASCII)
-_EMPTY_DEFAULT = lazy_pattern(r"""\$\{(\w++):?-(?:"")?\}""")
 _ARITHMETIC = lazy_pattern(r"\$\(\((?:[^()]|\([^()]*+\))*+\)\)")
 _OPERAND = lazy_pattern(r"(?<![\w${])[A-Za-z_]\w*+")
 _PRINTENV = lazy_pattern(r"(?:^|[\n;&|(`]|\b(?:then|else|do) )[ \t]*+printenv((?: \"?\w++\"?)++)(?![^\n;]{0,30}\|\|)")
 _INNER_SHELL = lazy_pattern(r"(?:sh -[a-z]{0,5}c|\btrap) '([^']*+)'")
-_GETENV = lazy_pattern(r"""(?:environ\.get|getenv)\(["'](\w++)["'](?:, ?["']{2})?\)(?! or\b)""")
+_GETENV = lazy_pattern(r"""(?:environ\.get|getenv)\(["'](\w++)["']\)(?! or\b)""")
 _ENVIRON = lazy_pattern(r"""environ\[["'](\w++)["']\]""")
 _HANDLED = lazy_pattern(
     r"""
@@ -71,7 +68,6 @@ def relied_on(script: str, *, is_shell: bool) -> tuple[tuple[str, Read], ...]:
 def _shell_reads(script: str, code: str) -> Iterator[tuple[str, Read]]:
     own = expanded(script)
     yield from ((name, Read.EXPANSION) for name in _expansions(own))
-    yield from ((name, Read.EMPTY_DEFAULT) for name in _EMPTY_DEFAULT.findall(own))
     for names in _PRINTENV.findall(own):
         yield from ((name, Read.LOOKUP) for name in _OPERAND.findall(names))
     for inner in _INNER_SHELL.findall(code):

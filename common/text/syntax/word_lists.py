@@ -1,6 +1,6 @@
 """Reads a command that is a list, and finds the items that only a shell would understand."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 from common.text.patterns import lazy_pattern
 
@@ -32,6 +32,7 @@ _EXPANSION = lazy_pattern(
     r"|(?<![^\s:=/@_.,\"'-])\$(?!ORIGIN)[A-Z][A-Z0-9_]*+(?![a-z$])|\$(?:TASK|DTS|PARAM)_\w++"
     r"|`(?=date [+-]|hostname`|pwd`)|^~(?=/)"
 )
+_BARE_NAME = lazy_pattern(r"\$(?!TASK_|DTS_|PARAM_)\w++")
 _PATH = lazy_pattern(r"(?:--[\w-]++=)?(?:~|\$\{?\w++\}?)/[\w./-]*+|\$TASK_\w++")
 _PATTERN = lazy_pattern(r"(?!-)[^\s:*]*+\*[^\s:]*+")
 
@@ -119,8 +120,11 @@ def are_commands(words: Sequence[str]) -> bool:
     return all(_NEXT_COMMAND.fullmatch(word) or ("/" in first and _PYTHON_PROGRAM.fullmatch(word)) for word in others)
 
 
-def shell_syntax(words: Sequence[str]) -> tuple[int, str] | None:
-    """Return the index of the first item that is written for a shell, and the part of it that shows this."""
+def shell_syntax(words: Sequence[str], variables: Container[str]) -> tuple[int, str] | None:
+    """Return the index of the first item that is written for a shell, and the part of it that shows this.
+
+    `variables` are those that a shell would have.
+    """
     if found := _NOT_A_PROGRAM.match(words[0]):
         return 0, found[0]
     script = script_index(words)
@@ -131,10 +135,16 @@ def shell_syntax(words: Sequence[str]) -> tuple[int, str] | None:
     for index, word in enumerate(words):
         if _HAS_SHELL.fullmatch(program_name(word)):
             break
-        if not (script and index == script) and (written := _syntax_in(words, index, has_language=has_language)):
+        written = "" if script and index == script else _syntax_in(words, index, has_language=has_language)
+        if written and not _is_prose(word, written, variables):
             return index, written
         has_language = has_language or (_is_program(words, index) and bool(_HAS_LANGUAGE.fullmatch(program_name(word))))
     return None
+
+
+def _is_prose(word: str, written: str, variables: Container[str]) -> bool:
+    """Return whether the dollar sign belongs to a sentence, like "prices in $USD"."""
+    return " " in word and bool(_BARE_NAME.fullmatch(written)) and written[1:] not in variables
 
 
 def _is_program(words: Sequence[str], index: int) -> bool:

@@ -17,22 +17,14 @@ from stage5_ops.automation.apply.reader import Definition
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.working_days import WorkingDays, no_calendar
 from stage5_ops.automation.jobs.assumptions import job_assumptions
-from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import keeps_pause
 
 
 def effective_values(
     wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], now: float
-) -> tuple[dict[str, Effective], list[str]]:
-    """Return the values by names like `job report`, and the warnings about time zones."""
-
-    @cache
-    def job_definition(job_id: str) -> Document | None:
-        return document_after(("job", job_id), wanted, stored)
-
-    def job_zone(job_id: str) -> str | None:
-        return zone_of(job_definition(job_id) or {})
+) -> dict[str, Effective]:
+    """Return the values by names like `job report`."""
 
     @cache
     def calendar(name: str) -> WorkingDays:
@@ -41,20 +33,18 @@ def effective_values(
         return WorkingDays(name, "", Calendar.of(fields))
 
     values: dict[str, Effective] = {}
-    warnings: list[str] = []
     for key, definition in wanted.items():
         model = definition.model
         if isinstance(model, Job):
-            assumed = job_assumptions(model, job_zone)
+            assumed = job_assumptions(model)
             following = _next_time(model.schedule, _job_pause(model, stored.get(key)), calendar, now)
         elif isinstance(model, Schedule):
-            assumed = schedule_assumptions(model, job_zone)
+            assumed = schedule_assumptions(model)
             following = _next_time(model, _schedule_pause(model, stored.get(key)), calendar, now)
         else:
             continue
         values[definition.name] = assumed.effective(following)
-        warnings += map(definition.warning, assumed.mistakes())
-    return values, warnings
+    return values
 
 
 def document_after(key: Key, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]) -> Document | None:

@@ -1,4 +1,4 @@
-"""Reports the mistakes of the files with their lines, which the admission does not know."""
+"""Refuses the mistakes of an apply. Only its files have their lines, and the jobs as they will be afterwards."""
 
 from collections.abc import Mapping
 from functools import cache
@@ -14,18 +14,14 @@ from stage5_ops.automation.jobs.mistakes import mistakes_among_jobs
 from stage5_ops.automation.jobs.model import Job
 
 
-def check_mistakes(plan: Plan, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]) -> set[Key]:
-    """Add the mistakes of the definitions that change to the plan's errors, and all other findings to its warnings.
-
-    Returns the definitions that have got an error.
-    """
+def check_mistakes(plan: Plan, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]) -> None:
+    """Add the mistakes of changed definitions to the plan's errors, and all other findings to its warnings."""
 
     @cache
     def job_definition(job_id: str) -> Document | None:
         return document_after(("job", job_id), wanted, stored)
 
     written = {(step["kind"], step["id"]): step["definition"] or {} for step in plan.steps}
-    mistaken = set()
     for key, definition in wanted.items():
         if not isinstance(definition.model, Job | Schedule):
             continue
@@ -34,7 +30,5 @@ def check_mistakes(plan: Plan, wanted: Mapping[Key, Definition], stored: Mapping
         mistakes = refused(findings)
         if mistakes and is_change(before, written.get(key, before)):
             plan.errors += map(definition.refusal, mistakes)
-            mistaken.add(key)
         else:
             plan.warnings += map(definition.warning, findings)
-    return mistaken

@@ -1,13 +1,12 @@
-"""Reports the defaults that a new job gets, and finds what contradicts them in its text."""
+"""Reports the defaults that a new job gets, and finds an empty `timeout` in its text."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from common.features.admission.mistake import Mistake, Path
-from common.features.schedules.assumptions import Assumptions, JobZones, depends_on_zone, named_zones, short_timeouts
+from common.features.schedules.assumptions import Assumptions, depends_on_zone
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.summary import timeouts_of
-from common.features.stage5.fields import shortest
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.workflows.function_names import tasks_by_path
 from common.text.phrases import phrase
@@ -15,18 +14,11 @@ from common.text.syntax.values import to_plain
 from stage5_ops.automation.jobs.documents import zone_of
 from stage5_ops.automation.jobs.model import Job
 
-BROWSER = phrase("schedule.zone-of-browser", "your browser")
-"""The source of the time zone that the console's editor sends."""
 
-
-def job_assumptions(job: Job, job_zones: JobZones = lambda _: None) -> Assumptions:
+def job_assumptions(job: Job) -> Assumptions:
     """Return the assumptions for a job as it was written."""
     document = job.document()
-    missing = _missing_zone(job)
-    others = [*named_zones(job.tasks.values(), job.step_jobs, job_zones)] if missing else []
-    late_after = shortest(job.late_after, job.schedule.late_after if job.schedule else None)
-    too_short = short_timeouts(job.task, job.workflow, late_after)
-    return Assumptions(zone_of(document), timeouts_of(document), missing, others, too_short)
+    return Assumptions(zone_of(document), timeouts_of(document), _missing_zone(job))
 
 
 def _missing_zone(job: Job) -> Path:

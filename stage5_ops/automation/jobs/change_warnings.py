@@ -18,6 +18,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.once_advice import once_names, schedules_of
+from stage5_ops.automation.jobs.once_mistakes import once_mistakes
 from stage5_ops.automation.jobs.own_schedule import own_schedule
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.runs import Revision
@@ -80,6 +81,8 @@ class Changes:
             yield from self._of_schedule(job_id, own, stored)
         for other in schedules_of(self._store, job_id) if is_changed else ():
             if not other.owned_by_job and other.schedule_id not in self._schedules:
+                for mistake in once_mistakes((f"schedule {other.schedule_id}",), job, other.schedule):
+                    yield mistake.message
                 yield from self._of_schedule(other.schedule_id, other.schedule, other)
 
     def _forgotten_work(self, job_id: str, job: Job) -> Iterator[str]:
@@ -94,12 +97,6 @@ class Changes:
     def _of_schedule(self, schedule_id: str, schedule: Schedule, stored: StoredSchedule | None) -> Iterator[str]:
         revision = self._after(schedule.job) if schedule.job else None
         job = revision.job if revision else None
-        if job and job.once and moving_dates(job, schedule.params).keys().isdisjoint(job.once):
-            english = (
-                "once: it names no date that the schedule {} moves, so that schedule succeeds only once "
-                "and then skips every run. Add a parameter with `type: date` and `today` or `yesterday` to `once`"
-            )
-            yield phrase("work.once-only", english, schedule_id)
         if revision and revision.job.once:
             yield from self._same_work(schedule_id, schedule, revision)
         stored = stored or self._replaced_by(schedule)

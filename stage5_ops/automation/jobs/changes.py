@@ -3,11 +3,10 @@
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
 
 from common.domain.errors import InvalidJob
 from common.features.admission.admit import admit
-from common.features.admission.refusal import is_change, refuse
+from common.features.admission.refusal import is_change, refuse, refused
 from common.features.admission.work import Way, Work
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import APPROVAL, JOBS, features_used
@@ -32,8 +31,6 @@ class JobChange(Work):
 
 def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protection: Protection | None = None) -> None:
     """Raise Rejected unless the caller may store this job, or delete it for None. Stores no job."""
-    # Before the change, which would hide that the old revision has protected the jobs that it names.
-    stored = JobStore(store).get(job_id)
     project = read_project_of(store.redis, store.keys, job_id)
     change = partial(JobChange, new=job, protection=protection or Protection(store), project=project)
     if job is None:
@@ -47,10 +44,14 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own += features_used((), (), [job])
     around = [part for part in (job.workflow, job.schedule) if part]
     admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))
-    if _changes_stored(stored, job):
-        # `dts apply` compares a job with the others itself, because it may be about to change those too.
-        among_jobs = mistakes_among_jobs(job, JobStore(store).definition) if way is Way.DRAFT else ()
-        refuse(chain(mistakes_in(job), among_jobs), InvalidJob)
+
+
+def refuse_job_mistakes(store: TaskStore, job_id: str, job: Job) -> None:
+    """Raise InvalidJob if a job that is new or has changed has a mistake. Call it after `admit_job`."""
+    jobs = JobStore(store)
+    mistakes = refused([*mistakes_in(job), *mistakes_among_jobs(job, jobs.definition)])
+    if mistakes and _changes_stored(jobs.get(job_id), job):
+        refuse(mistakes, InvalidJob)
 
 
 def _changes_stored(stored: StoredJob | None, job: Job) -> bool:

@@ -45,9 +45,7 @@ def _of_runs(job: Job) -> Iterator[Mistake]:
         if run and job.late_after and (run.late_after or 0) > job.late_after:
             yield no_effect((name, "lateAfter"), f"lateAfter: {job.late_after:.10g}")
         if run:
-            # Any other job may be named by a schedule.
-            alone = bool(job.hook or job.after) and not job.schedule
-            yield from notify_mistakes((name, "notify"), run.notify, unscheduled=alone)
+            yield from notify_mistakes((name, "notify"), run.notify)
     for path, task in tasks_by_path(job.task, job.workflow).items():
         yield from _of_task(path, task)
 

@@ -1,10 +1,10 @@
-"""Warns of followers that get no day from the job before them, or count `today` in another time zone."""
+"""Finds followers that get no day from the job before them, or count `today` in another time zone."""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from common.features.admission.mistake import Mistake
+from common.features.admission.mistake import Advice, Mistake
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.timetable import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
@@ -20,7 +20,7 @@ Definitions = Callable[[str], Mapping[str, Any] | None]
 def day_mistakes(job: Job, definitions: Definitions) -> Iterator[Mistake]:
     """Yield a mistake for each parameter of a follower that may get another day than the job before it.
 
-    Also yield one if the follower owes each day, but a failed day of that job leaves no trace.
+    Also yield advice if the follower owes each day, but a failed day of that job leaves no trace.
     """
     if job.after and _misses_failed_days(job, definitions):
         english = (
@@ -28,15 +28,7 @@ def day_mistakes(job: Job, definitions: Definitions) -> Iterator[Mistake]:
             "listed. Give {0} a parameter with `type: date` and `default: today`, "
             "and pass it on with `day: {{from: day}}`"
         )
-        yield Mistake(("after",), "", phrase("follower.no-day", english, job.after.job))
-    elif job.after and job.once and _may_count_days(job.after.job, definitions, set()):
-        for name in job.once:
-            if job.params[name].default in tuple(RELATIVE_DAYS) and name not in job.after.params:
-                english = (
-                    "it does not get its date from {0}, so when {0} catches up on several days, this job runs only "
-                    "once. Pass the date on with `{1}: {{from: day}}` under `after.params`"
-                )
-                yield Mistake(("params", name), "", phrase("follower.own-day", english, job.after.job, name))
+        yield Advice(("after",), "", phrase("follower.no-day", english, job.after.job))
     for day in _days_in_utc(job, job.after.params if job.after else {}, definitions):
         english = "{} is counted in UTC, but in {} for the job {}, so their days can differ. {}"
         why = phrase("follower.day-in-utc", english, day["word"], day["zone"], day["job"], day_advice(day))

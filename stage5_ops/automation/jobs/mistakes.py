@@ -9,9 +9,9 @@ from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import label_mistakes
 from common.features.admission.http_mistakes import lists_in_texts
 from common.features.admission.mistake import MOST, Advice, Mistake, Path, unless_ignored
+from common.features.admission.variable_mistakes import loads_variables, unset_variables
 from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
-from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes
-from common.features.schedules.runs import SCHEDULED_AT
+from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes, unless_imported
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.expansion import MACHINE
 from common.features.workflows.function_names import tasks_by_path
@@ -19,28 +19,29 @@ from common.features.workflows.mistakes import files_of, task_mistakes, unused_f
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
-from common.text.syntax.expansion import COMMENT
+from common.text.syntax.expansion import COMMENT, expanded
 from common.text.syntax.ignores import Kind
-from common.text.syntax.word_lists import split_script
+from common.text.syntax.word_lists import program_name, split_script
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.follower_days import Definitions, day_mistakes
 from stage5_ops.automation.jobs.http_hosts import free_hosts
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.once_mistakes import once_mistakes
 from stage5_ops.automation.jobs.parameter_uses import parameter_as_code
 from stage5_ops.automation.jobs.rollback_mistakes import rollback_mistakes
-from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.script_mistakes import script_mistakes
 from stage5_ops.automation.jobs.values import variable_of
 
 _REFERENCE = re.compile(r"\$[{(]?(PARAMS?_\w{1,70})[})]?", re.IGNORECASE | re.ASCII)
-_IN_SHELL = re.compile(r"(?:(?<!\\)\$\{?|\bprintenv )(\w{1,80}+)(?![*@]\})", re.ASCII)
-_IN_PYTHON = re.compile(r"""(?:environ\[|environ\.get\(|getenv\()["'](\w{1,80})["']""")
 _TEMPLATE = re.compile(
     r"\$?\{\{ ?(?:(?:params|inputs)\.)?(\w{1,70}) ?\}\}|\$\{(?:params|option)\.(\w{1,70})\}|@option\.(\w{1,70})@"
 )
 _RUNDECK_PREFIX = "RD_OPTION_"
-_ASSIGNED = re.compile(r"(?<![\w-])(\w++):?=|\b(?:for|read|local|getopts|mapfile) ([\w :-]++)")
 _QUOTED = re.compile(r"""\\.|"(?:\\.|[^"\\])*+"?|'[^']*+'?""", re.DOTALL)
+_EXPANDS_VARIABLES = re.compile(r"envsubst|make|parallel|tmux|watch")
+"""These programs read variables that are named in their arguments."""
+_BEFORE_CODE = re.compile(r"(?:\benvsubst|\beval|\btrap| -[a-z]{0,5}c) \Z")
+_READ_BY_TASK = ("content", "env", "args", "kwargs", "params")
 _LITERAL_FIELDS = ("name", "env", "args", "kwargs", "cwd", "labels", "tags", "limits", "rates", "params")
 
 
@@ -53,7 +54,11 @@ class _AnyName:
 
 def mistakes_in(definition: Job | Schedule) -> list[Mistake]:
     """Return the first mistakes, and after them the advice."""
-    found = _mistakes(definition) if isinstance(definition, Job) else mistakes_of_schedule(definition)
+    if isinstance(definition, Job):
+        # A crontab has no parameters, so a job with some is no longer just an imported line.
+        found = unless_imported(None if definition.params else definition.task, _mistakes(definition))
+    else:
+        found = mistakes_of_schedule(definition)
     distinct = dict.fromkeys(islice(found, 50 * MOST))
     return sorted(distinct, key=lambda finding: isinstance(finding, Advice))[:MOST]
 
@@ -62,6 +67,8 @@ def mistakes_among_jobs(definition: Job | Schedule, definitions: Definitions) ->
     """Yield what `mistakes_in` can't find without the definitions of the jobs that this one names."""
     if isinstance(definition, Job):
         yield from day_mistakes(definition, definitions)
+    elif definition.job and (job := definitions(definition.job)):
+        yield from once_mistakes(("job",), Job.of(job), definition)
     yield from rollback_mistakes(definition, definitions)
 
 
@@ -84,6 +91,7 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
     yield from (mistake for mistake in of_tasks if not _REFERENCE.fullmatch(mistake.written))
     if definition.schedule:
         yield from schedule_mistakes(("schedule",), definition.schedule)
+        yield from once_mistakes(("once",), definition, definition.schedule)
     for name, parameter in parameters.items():
         yield from label_mistakes(("params", name, "labels"), parameter.labels)
     if after := definition.after:
@@ -93,7 +101,7 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
 
 def _possible_conditions(job: Job) -> set[When]:
     """Return the conditions of variables that the job, or a step that names it, may fulfil."""
-    # `_of_task` checks the parameters and the scheduled time.
+    # `_of_task` checks the parameters. A run without a scheduled time is refused when it starts.
     possible = {When.PARAMETER, When.SCHEDULE, *files_of(job, job.workflow)}
     if job.after:
         return possible | {When.AFTER}
@@ -112,9 +120,12 @@ def _possible_conditions(job: Job) -> set[When]:
 
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     script, words = split_script(task.content)
+    if any(_EXPANDS_VARIABLES.fullmatch(program_name(word)) for word in words[:1]):
+        words = []
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
         for text_path, text in _texts((*path, field), value):
-            for written in (*(match[0] for match in _REFERENCE.finditer(text)), *_templates(text, variables)):
+            reader = task if field in _READ_BY_TASK else None
+            for written in (*_references(text, variables), *_templates(text, variables, reader)):
                 why = _fixed_key(written, text) if field in ("limits", "rates") else _not_replaced(written, field)
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake(text_path, written, why))
     condition = getattr(task, "only_if", None)
@@ -130,20 +141,13 @@ def _of_script(text_path: Path, script: str, task: TaskSpec, variables: Collecti
     if task.type == "SHELL":
         templates = [
             Mistake(text_path, template, _not_replaced(template, "content"))
-            for template in _templates(script, variables)
+            for template in _templates(script, variables, task)
         ]
         for mistake in (*templates, *_single_quoted(text_path, script)):
             yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     if task.type in ("SHELL", "PYTHON"):
         for mistake in _unset(text_path, script, task, variables):
             yield from unless_ignored(task, Kind.VARIABLE, mistake)
-    if relies_on_scheduled_time(task):
-        english = (
-            "TASK_SCHEDULED_AT is empty in a run that no schedule starts. "
-            "Give the job `params: {{day: {{type: date, default: today}}}}`, and read PARAM_DAY instead"
-        )
-        mistake = Mistake(text_path, SCHEDULED_AT, phrase("job.scheduled-at", english))
-        yield from unless_ignored(task, Kind.VARIABLE, mistake)
 
 
 def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
@@ -157,11 +161,23 @@ def _texts(path: Path, value: object) -> Iterator[tuple[Path, str]]:
             yield from _texts(path, item)
 
 
-def _templates(text: str, variables: Collection[str]) -> Iterator[str]:
-    """Yield the placeholders of other tools that name a parameter."""
-    return (
-        match[0] for match in _TEMPLATE.finditer(text) if variable_of(match[1] or match[2] or match[3]) in variables
-    )
+def _references(text: str, variables: Collection[str]) -> Iterator[str]:
+    """Yield each $PARAM_NAME. In other letters it may be a variable of jq or PHP, unless it names a parameter."""
+    return (found[0] for found in _REFERENCE.finditer(text) if found[1].isupper() or found[1].upper() in variables)
+
+
+def _templates(text: str, variables: Collection[str], reader: TaskSpec | None = None) -> Iterator[str]:
+    """Yield the placeholders of other tools that name a parameter. `reader` is the task, if it gets this text."""
+    for found in _TEMPLATE.finditer(text):
+        variable = variable_of(found[1] or found[2] or found[3])
+        is_in_template = found[0] != text and found[0].strip("{ }") == found[1]
+        if variable in variables and not (is_in_template and reader and _may_fill_in(reader, variable)):
+            yield found[0]
+
+
+def _may_fill_in(task: TaskSpec, variable: str) -> bool:
+    """Return whether the task has the value at hand, and so may replace a plain `{{ name }}` itself."""
+    return task.type != "SHELL" or variable in str(task.content)
 
 
 def _fixed_key(written: str, key: str) -> str:
@@ -197,22 +213,35 @@ def _not_replaced(written: str, field: str) -> str:
 
 def _single_quoted(path: Path, script: str) -> Iterator[Mistake]:
     # In a here-document, quotes are plain characters. A longer text in quotes may be a script for another shell.
-    for quoted in _QUOTED.findall(script.partition("<<")[0]):
-        if quoted[0] == "'" and _REFERENCE.fullmatch(quoted[1:-1]):
+    code = script.partition("<<")[0]
+    for found in _QUOTED.finditer(code):
+        quoted = found[0]
+        if quoted[0] != "'" or not _REFERENCE.fullmatch(quoted[1:-1]):
+            continue
+        is_code = _BEFORE_CODE.search(code, max(found.start() - 20, 0), found.start())
+        # Only `expanded` follows quotes inside "$(…)".
+        if not is_code and quoted not in expanded(script):
             yield Mistake(path, quoted, phrase("job.quoted", "{} is passed as plain text; use double quotes", quoted))
 
 
 def _unset(path: Path, script: str, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
-    used = {match[1]: match[0] for match in (_IN_SHELL if task.type == "SHELL" else _IN_PYTHON).finditer(script)}
-    known = {*variables, *task.env, *task.secrets, *task.secret_files, *VARIABLES, *BASH_VARIABLES}
-    known.update(name for match in _ASSIGNED.finditer(script) for name in (match[1] or match[2]).split())
-    for name, written in used.items():
-        meant = variable_of(name.removeprefix(_RUNDECK_PREFIX))
-        lacks_prefix = meant in variables and (meant not in used or name.startswith(_RUNDECK_PREFIX))
-        if name in known or not (lacks_prefix or _REFERENCE.fullmatch(f"${name}")):
+    """Yield the variables that are meant to be parameters, and will be empty."""
+    known = {*variables, *VARIABLES, *BASH_VARIABLES}
+    may_be_loaded = loads_variables(script)
+    # A loaded file may set any name, so only a very similar one is a misspelling then.
+    cutoff = 0.85 if may_be_loaded else 0.75
+    for name in dict(unset_variables(task)):
+        if name in known:
             continue
-        if near := get_close_matches(meant if lacks_prefix else name.upper(), variables, n=1, cutoff=0.75):
+        meant = variable_of(name.removeprefix(_RUNDECK_PREFIX))
+        is_rundeck = name.startswith(_RUNDECK_PREFIX)
+        lacks_prefix = meant in variables and (is_rundeck or not (may_be_loaded or meant in script))
+        if not (lacks_prefix or _REFERENCE.fullmatch(f"${name}")):
+            continue
+        if near := get_close_matches(meant if lacks_prefix else name.upper(), variables, n=1, cutoff=cutoff):
             why = phrase("job.unset-near", "the job does not set {}; did you mean {}?", name, near[0])
+        elif may_be_loaded:
+            continue
         else:
             why = phrase("job.unset", "the job does not set {}; correct the name, or add it to `params`", name)
-        yield Mistake(path, written, why)
+        yield Mistake(path, name, why)

@@ -18,7 +18,7 @@ from common.domain.task import TaskSpec
 from common.domain.task_fields import TOO_LARGE_HINT
 from common.domain.task_limits import MAX_CONTENT
 from common.features.notifications.receivers import NotifyField, NotifyValue
-from common.features.schedules.schedule import with_given_timeouts
+from common.features.schedules.schedule import with_given_retries
 from common.features.schedules.timetable import ID, LARGEST, Timetable, load_zone
 from common.features.stage5.fields import LATE_AFTER, LateAfter
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
@@ -388,8 +388,8 @@ class Job(BaseModel):
         return fields
 
     def as_request(self) -> dict[str, Any]:
-        """Return the `document`, with each `timeout` and the schedule's `timezone` if written, even as defaults."""
-        fields = with_given_timeouts(self.document(), self.task, self.workflow)
+        """Return the `document`, with each `retries` and the schedule's `timezone` if written, even as defaults."""
+        fields = with_given_retries(self.document(), self.task, self.workflow)
         if self.schedule:
             fields["schedule"] |= self.schedule.given_zone()
         return fields

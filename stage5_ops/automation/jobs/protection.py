@@ -1,13 +1,12 @@
 """Which jobs only admins may change."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
 
 from common.domain.errors import InvalidJob
 from common.features.notifications.receivers import NotifyValue, secrets_of_receivers
-from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
@@ -95,20 +94,6 @@ class Protection:
             for named in set(NAMED.findall(spec)):
                 users.setdefault(named, []).append(job_id)
         return users
-
-
-def raised_roles(store: TaskStore, definition: Job | Schedule) -> Iterator[str]:
-    """For `dts doctor`: yield the jobs in the child runs of this one whose approval an operator can't give there."""
-    if not (isinstance(definition, Job) and definition.workflow):
-        return
-    read = cache(lambda job_id: _readable(JobStore(store).get(job_id)))
-    for name, step in definition.workflow.tasks.items():
-        needs_admin = any(rule and rule.role == "admin" for rule in (definition.approval, step.approval))
-        if not (needs_admin and step.job and (child := read(step.job)) and child.workflow):
-            continue
-        for job_id in (step.job, *paths_from(step.job, lambda at: job.step_jobs if (job := read(at)) else ())):
-            if (inner := read(job_id)) and any(rule.role == "operator" for rule in inner.approvals):
-                yield f"its step {name} needs an admin, so only an admin can approve the job {job_id} inside that step"
 
 
 def _readable(stored: StoredJob | None) -> Job | None:

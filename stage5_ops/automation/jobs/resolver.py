@@ -9,6 +9,7 @@ from typing import NamedTuple
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
 from common.domain.status import Answer
 from common.domain.task import Submission
+from common.features.admission.mistake import Mistake
 from common.features.admission.work import Way
 from common.features.schedules.runs import BACKFILL, MANUAL, PendingRun
 from common.features.schedules.schedule import Schedule
@@ -25,6 +26,7 @@ from common.text.phrases import phrase
 from dts_client.status import Submitted
 from stage5_ops.automation.jobs.change_warnings import Changes
 from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.mistakes import mistakes_among_jobs
 from stage5_ops.automation.jobs.references.checks import ANY_TIME, stored_jobs
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import ResolvedWorkflow, resolve_workflow, scheduled_run, with_time
@@ -91,8 +93,8 @@ class Resolver(ScheduleJobs, WorkflowJobs):
     def schedule_warnings(self, schedule_id: str, schedule: Schedule) -> list[str]:
         return [warning.message for warning in Changes(self._store, {}, {schedule_id: schedule}).warnings()]
 
-    def zone(self, job_id: str) -> str | None:
-        return JobStore(self._store).zone(job_id)
+    def schedule_mistakes(self, schedule: Schedule) -> list[Mistake]:
+        return list(mistakes_among_jobs(schedule, JobStore(self._store).definition))
 
     def scheduled_run(
         self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust

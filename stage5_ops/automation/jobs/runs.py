@@ -25,7 +25,6 @@ from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
 from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
-from stage5_ops.automation.jobs.scheduled_time import relies_on_scheduled_time
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
 
 AnyRun = TypeVar("AnyRun", Submission, Workflow, Submission | Workflow)
@@ -105,8 +104,6 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
         return whole.as_run(run).with_trust(revision.trust)
     fields = _fields(job.tasks["task"], revision.job_id, run, variables)
     fields["files"] = nearest_files(job.tasks["task"], job)
-    if relies_on_scheduled_time(job.tasks["task"]):
-        run = replace(run, reads_scheduled_at=True)
     if job.approval:
         run = replace(run, approval=job.approval.rule("task"))
     if job.late_after:
@@ -127,8 +124,6 @@ def with_receivers(run: AnyRun, job: Job) -> AnyRun:
 
 def _in_workflow(run: JobRun, job: Job, task: JobWorkflowTask) -> JobRun:
     """Return the record of one task of a workflow, with the approval that it needs."""
-    if relies_on_scheduled_time(task):
-        run = replace(run, reads_scheduled_at=True)
     own = task.approval.rule("shards" if task.shards or task.on_each else "task") if task.approval else None
     rule = combined(own, job.approval.rule("workflow") if job.approval else None)
     return replace(run, approval=rule) if rule else run

@@ -21,6 +21,8 @@ _SPLITS = (
 _AS_FLAG = (
     r"""\[ (?:-[nz] )?"?\$\{?NAME\}?"? (?:\]|(?:[!=]?=|-eq|-ne) ["']?(?:[01]|yes|no|True|False)\b)|\$\{NAME:?\+"""
 )
+_AS_BOOLEAN = r"""\$\{?NAME\}?"? [!=]?= ["']?(?:true|false)\b"""
+_STRIPS_BRACKETS = r"""tr -d \S{0,9}\[|\\\[|\[\]\["""
 
 
 def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
@@ -38,10 +40,16 @@ def script_mistakes(path: Path, task: TaskSpec, parameters: Parameters) -> Itera
         variable = variable_of(name)
         if name in getattr(task, "params", ()) or f"{variable}=" in script:
             continue
-        if parameter.type == "boolean" and re.search(_AS_FLAG.replace("NAME", variable), script):
+        if parameter.type == "boolean" and not parameter.optional and _finds(_AS_FLAG, _AS_BOOLEAN, variable, script):
             english = '${0} is `true` or `false`, and this test treats both alike; write `[ "${0}" = true ]`'
             yield Mistake(content_path, variable, phrase("effect.boolean-test", english, variable))
-        if parameter.type == "list" and re.search("|".join(_SPLITS).replace("NAME", variable), script):
+        if parameter.type == "list" and _finds("|".join(_SPLITS), _STRIPS_BRACKETS, variable, script):
             english = "${} is JSON, so its parts keep brackets and quotes. For one argument per item, write `{}`"
             spelling = f"""content: [sh, -c, 'for item in "$@"; do …; done', sh, {{from: {name}}}]"""
             yield Mistake(content_path, variable, phrase("job.list-split", english, variable, spelling))
+
+
+def _finds(wrong: str, right: str, variable: str, script: str) -> bool:
+    """Return whether the script has the wrong use of a variable, and not also the right one."""
+    has_wrong = re.search(wrong.replace("NAME", variable), script)
+    return bool(has_wrong) and not re.search(right.replace("NAME", variable), script)

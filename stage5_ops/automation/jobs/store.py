@@ -137,10 +137,6 @@ class JobStore:
             found = self._redis.hmget(self._keys.revisions(stored.job_id), [f"{number}:about" for number in numbers])
         return [{"revision": number} | json.loads(text) for number, text in zip(numbers, found, strict=True) if text]
 
-    def zone(self, job_id: str) -> str | None:
-        """Return the time zone of a job or of its own schedule, or None."""
-        return next((job.summary.get("dayZone") or job.timezone or None for job in self.summaries([job_id])), None)
-
     def definition(self, job_id: str) -> Document | None:
         """Return a job as it was written; None if it does not exist or can't be read."""
         job = self._readable(job_id)

@@ -43,8 +43,6 @@ class JobRun:
     """Counts the job's runs from 1; the store sets it. A step has that of its run. 0 for runs from before 0.7.0."""
     commit: str = field(default="", compare=False)
     """The git commit of its revision, if that has one; the store sets it."""
-    reads_scheduled_at: bool = field(default=False, compare=False, kw_only=True)
-    """Whether the command of a new task relies on TASK_SCHEDULED_AT. The store warns its run if that is missing."""
     retried: bool = field(default=False, compare=False, kw_only=True)
     """Whether somebody has retried the run, or one of its steps; the store sets it."""
     rerun_of: "RerunOf | None" = field(default=None, compare=False, kw_only=True)
@@ -163,8 +161,6 @@ def encode_job(run: JobRun) -> list[str]:
         flat += ["approval", compact_json(run.approval), "unapproved", "1", "linked", "1", "stage5", "1"]
     if run.rerun_of:
         flat += ["rerunOf", compact_json(run.rerun_of)]
-    if run.reads_scheduled_at:
-        flat += ["readsScheduledAt", "1"]
     return [*flat, "jobStartedBy", run.started_by, *(("jobRequest", run.request) if run.request else ())]
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
@@ -13,7 +13,7 @@ from common.features.stage5.jobs.parameter_values import with_stored_days
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
 from common.text.yaml_files import parse_typed_documents
-from stage5_ops.automation.jobs.assumptions import BROWSER, empty_timeouts, job_assumptions
+from stage5_ops.automation.jobs.assumptions import empty_timeouts
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue
@@ -38,7 +38,6 @@ class Draft:
     text: str
     job_id: str = ""
     revision: str = NEW
-    browser_zone: str = ""
 
     @cached_property
     def _values(self) -> Mapping[str, Any]:
@@ -79,14 +78,10 @@ class Draft:
             yield Finding(message, max(map(self.line, message.split(": ")[:3])))
 
     def warnings(self, job: Job) -> list[Finding]:
-        """Return the likely mistakes in the job that `parse` returned."""
-        assumed = job_assumptions(job)
-        # Without a schedule, the form for a run takes its dates from the browser anyway.
-        if job.schedule and self.browser_zone:
-            assumed = replace(assumed, other_zones=[*assumed.other_zones, (BROWSER, self.browser_zone)])
+        """Return the advice for the job that `parse` returned, and the mistakes of one that is stored already."""
         return [
             Finding(mistake.message, mistake.line(self._values, self.text), is_warning=True)
-            for mistake in (*mistakes_in(job), *assumed.mistakes())
+            for mistake in mistakes_in(job)
         ]
 
 

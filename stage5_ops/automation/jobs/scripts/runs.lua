@@ -109,14 +109,6 @@ local function number_run(job, revision, name)
   warn_of_pause(job, name)
 end
 
--- Warns the run of a new or retried task whose command relies on TASK_SCHEDULED_AT, if no schedule has set that.
-local function warn_of_missing_time(task)
-  if hmget(task.key, 'readsScheduledAt') and not decoded(hmget(task.key, 'env')).TASK_SCHEDULED_AT then
-    Warnings.add_warnings(task.workflow and space .. 'workflow:' .. task.workflow or task.key,
-      '{"kind":"not-scheduled","message":"it reads TASK_SCHEDULED_AT, which is empty in this run"}\n')
-  end
-end
-
 -- Called with a new task that has a job.
 local function on_create(task)
   local outer_job, followers, parent, number, commit
@@ -138,9 +130,6 @@ local function on_create(task)
   end
   if task.warnings then
     Warnings.mark_job_of(task.key)
-  end
-  if task.readsScheduledAt then
-    warn_of_missing_time(task)
   end
 end
 
@@ -205,6 +194,6 @@ end
 return {
   refuse_task = refuse_task, refuse_workflow = refuse_workflow, watch_lateness = watch_lateness, on_create = on_create,
   note_schedulers = note_schedulers, on_create_workflow = on_create_workflow, follow_late_run = follow_late_run,
-  warn_of_missing_time = warn_of_missing_time, leave_out_followers = leave_out_followers,
+  leave_out_followers = leave_out_followers,
   leave_out_followers_of = leave_out_followers_of,
 }

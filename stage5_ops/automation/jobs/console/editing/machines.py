@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from common.domain.errors import DtsError
 from common.domain.task import TaskSpec
 from common.domain.task_limits import CALL
-from common.features.admission.mistake import Mistake
+from common.features.admission.mistake import Advice
 from common.features.queries.documents import BUILT_IN
 from common.features.queries.overview import AGENT_LABEL
 from common.features.upgrades.versions import HTTP
@@ -45,20 +45,20 @@ def known_machines(visit: PageRequest) -> Machines:
     return machines
 
 
-def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Mistake]:
+def unplaceable_steps(visit: PageRequest, job: Job) -> Iterator[Advice]:
     """Yield the types and labels that no machine has. They are valid, because such a machine may join later."""
     machines = known_machines(visit)
     offered = [labels | {AGENT_LABEL: name} for name, labels in machines.labels.items()]
     for path, task in tasks_by_path(job.task, job.workflow).items():
         if task.type not in machines.types:
             why = visit.words("editor.unknown-type", type=task.type, types=", ".join(sorted(machines.types)))
-            yield Mistake((*path, "type"), "", why)
+            yield Advice((*path, "type"), "", why)
         if why := no_http_warning(machines, task, visit.words):
-            yield Mistake((*path, "http"), "", why)
+            yield Advice((*path, "http"), "", why)
         wanted = _fixed_labels(task)
         if offered and not any(wanted.items() <= labels.items() for labels in offered):
             why = visit.words("editor.unknown-labels", labels=", ".join(map("=".join, wanted.items())))
-            yield Mistake((*path, "labels"), "", why)
+            yield Advice((*path, "labels"), "", why)
 
 
 def no_http_warning(machines: Machines, task: TaskSpec, words: Catalogue) -> str:
