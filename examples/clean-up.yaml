@@ -8,7 +8,6 @@ task:
   timeout: 4h
   env: {DUMPS: /var/backups/postgres}
   content: |
-    #!/bin/sh -eu
     if [ "$PARAM_DELETE" = true ]; then set -- -delete; fi
     find "$DUMPS" -type f -name '*.dump' -mmin "+$((PARAM_DAYS * 24 * 60))" -print "$@"
 schedule:

@@ -9,7 +9,6 @@ task:
   limits: {db-dump: 1}
   timeout: 4h
   content: |
-    #!/bin/sh -eu
     umask 077
     file="$DUMPS/$PARAM_DATABASE-$(date -u +%Y%m%dT%H%M%SZ).dump"
     # Only a complete dump gets the final name.

@@ -14,7 +14,6 @@ workflow:
     unpack:
       <<: *web
       content: |
-        #!/bin/sh -eu
         if [ ! -d "$APP/$PARAM_VERSION" ]; then
           curl --fail --silent --show-error --output shop.tar.gz "$DOWNLOADS/shop-$PARAM_VERSION.tar.gz"
           mkdir -p "$APP/$TASK_ID"
@@ -27,7 +26,6 @@ workflow:
       <<: *web
       needs: [unpack]
       content: |
-        #!/bin/sh -eu
         ln -sfn "$PARAM_VERSION" "$APP/next"
         mv -T "$APP/next" "$APP/current"
         "$APP/current/restart"

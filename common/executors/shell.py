@@ -12,12 +12,8 @@ from common.executors.commands import DEFAULT_PATH, CommandRunner, inherited_env
 from common.executors.context import ExecutorContext
 from common.executors.observed import with_dropped_arguments
 from common.text.decoding import interpreter_of, normalize_script
+from common.text.syntax.shell import STRICT_HEADER, STRICT_OPTIONS
 
-_STRICT_OPTIONS = ("--norc", "-e", "-o", "pipefail", "-O", "inherit_errexit")
-"""These make bash stop at the first command that fails, also in a pipe or in `$(…)`.
-
-Without `--norc`, bash reads ~/.bashrc if it seems to have been started by ssh.
-"""
 _NO_BASH = (
     "bash is not installed on this agent, and a command without a first line `#!` runs in bash. "
     "Install bash there, or begin the command with the line `#!/bin/sh -e`"
@@ -36,6 +32,7 @@ _MAX_COMMAND_LENGTH = 32_000
 """The longest command line in characters of up to four bytes. Linux allows 131,071 bytes."""
 _FILE = re.compile(r"\s*(?:\S*(?:sh|python3?)\s+)?((?:\./|\.\./|~/|/)?[\w.][^\s;|&<>]*)(?=\s|$)")
 """Matches the script or program at the beginning of a command."""
+_STARTS_ITSELF = re.compile(r"\b(?:exec|flock) .{0,200}\$\{?(?:0|BASH_SOURCE)")
 _SCRIPT_SUFFIXES = (".sh", ".bash", ".py", ".pl", ".rb")
 
 
@@ -63,6 +60,9 @@ class ShellExecutor:
             return failure(Reason.SPAWN_ERROR, _NO_BASH)
         is_script = own_interpreter or spec.script_encoding or "\n" in text.strip()
         if is_script or len(text) > _MAX_COMMAND_LENGTH:
+            if not own_interpreter and _STARTS_ITSELF.search(text):
+                # Its second start would be in `sh`. Other scripts get no header, which shifts the line numbers.
+                text = STRICT_HEADER + text
             script = text.encode(spec.script_encoding or "utf-8")
             result = self._commands.run_script(task, interpreter, script, cancelled, output)
         else:
@@ -75,7 +75,7 @@ class ShellExecutor:
         """Return bash with its options, or an empty list if it is not installed. Installing it needs no restart."""
         if not self._bash:
             self._bash = shutil.which("bash", path=self._search_path)
-        return [self._bash, *_STRICT_OPTIONS] if self._bash else []
+        return [self._bash, *STRICT_OPTIONS] if self._bash else []
 
 
 def _with_exit_code_hints(result: Result, task: Task) -> Result:

@@ -42,7 +42,8 @@ class JournaledTask:
             # macOS hides the environment of `sh` and `sleep`, but shows their open files.
             notes += f'; exec 8>>"${NOTES}"'
         wait = f'until [ -e "${NOTES}.go" ]; do sleep 0.05; done; ' if self.held else ""
-        return f"{notes}; {_note(BEGIN)}; {wait}{self.shown}; code=$?; {_note(END)}; exit $code"
+        # The end is noted after a failure too, and the agents of dts would stop there.
+        return f"{notes}; set +e; {_note(BEGIN)}; {wait}{self.shown}; code=$?; {_note(END)}; exit $code"
 
     @property
     def key(self) -> str:

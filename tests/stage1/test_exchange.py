@@ -79,7 +79,7 @@ def test_long_output_arrives_whole_while_tasks_wait(
     queue_client: QueueClient, thread_agents: StartThreadAgent, tuning: str
 ) -> None:
     size = MAX_BATCH_BYTES + 1
-    ids = queue_client.push_many([f"yes | head -c {size}"] * 3)
+    ids = queue_client.push_many([f"(yes || true) | head -c {size}"] * 3)
     thread_agents(slots=1, tuning=tuning)
     queue_client.succeeded(*ids)
     assert {queue_client.redis.strlen(queue_client.keys.log(task_id, 1)) for task_id in ids} == {size}

@@ -27,7 +27,6 @@ PROGRAMS = {
     "catatonit": "catatonit",
     "cc": "gcc libc6-dev",
     "curl": "curl",
-    "dash": "dash",
     "debootstrap": "debootstrap",
     "git": "git",
     "ip": "iproute2",

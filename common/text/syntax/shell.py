@@ -13,6 +13,13 @@ from common.text.syntax.word_lists import program_name, script_index
 
 CHECKED = 10_000
 """How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
+STRICT_OPTIONS = ("--norc", "-e", "-o", "pipefail", "-O", "inherit_errexit")
+"""These make bash stop at the first command that fails, also in a pipe or in `$(…)`.
+
+Without `--norc`, bash reads ~/.bashrc if it seems to have been started by ssh.
+"""
+STRICT_HEADER = "#!/bin/bash\nset -e -o pipefail; shopt -s inherit_errexit; "
+"""The same as the beginning of a script. A first line can have only one option, so commands set them."""
 _SHELL = lazy_pattern(r"(?:\S*/)?(?:env (?:-S )?)?((?:ba|da|a|z|k)?sh)(?: .*)?")
 _ELSEWHERE = frozenset({"ssh", "docker", "docker-compose", "podman", "nerdctl", "kubectl", "chroot", "systemd-run"})
 """These programs run a command in another environment."""

@@ -31,18 +31,8 @@ def test_arguments_get_a_warning_if_the_command_does_not_read_them() -> None:
 @pytest.mark.parametrize(
     ("content", "written"),
     [
-        ("sh -c 'sleep 3; touch done' &> /dev/null", "&>"),
-        (["/bin/sh", "-c", "a &>> log"], "&>"),
-        ("#!/bin/sh -e\nif [[ -f a ]]; then b; fi", "[["),
-        ('[ "$a" == b ] || c', "=="),
-        ("cd /srv; source env; a", "source"),
-        ("sleep $((RANDOM % 60))", "RANDOM"),
-        ("bash -c 'sleep $((RANDOM % 60))'", ""),
-        ("backup >& log", ">& FILE"),
-        ("mkdir d/{a,b}", "{a,b}"),
-        ("for i in {1..3}; do a; done", "{1..9}"),
+        ("if [[ -f a ]]; then source a; sleep $((RANDOM % 60)) &> log; fi", ""),
         ("#!/bin/bash\nnohup a &", "&"),
-        ("#!/usr/bin/env bash\na &> log", ""),
         ("bash -c 'a &> log' # or &>", ""),
         ("cat <<END\na &> b & c\nEND", ""),
         ('echo $((1 & 2)) "$(curl "x?a&b")" >&2', ""),
@@ -50,7 +40,6 @@ def test_arguments_get_a_warning_if_the_command_does_not_read_them() -> None:
         ("./wait-for-db; kill -0 1; a &\n", "&"),
         ("a & pid=$!; ./finish $pid", ""),
         ("server & run-tests; kill $!", ""),
-        ("cp source target; tr -d [[:space:]]", ""),
     ],
 )
 def test_a_command_gets_a_warning_for_what_its_shell_does_differently(content: Any, written: str) -> None:
@@ -185,10 +174,8 @@ def test_a_list_gets_the_checks_of_a_text() -> None:
     [
         {"content": "ssh app1 docker run -d web"},
         {"content": ["docker", "run", "web"]},
-        {"content": "[[ -f a ]]"},
         {"content": "curl x?a=1&b=2"},
         {"content": "echo \u201chello\u201d"},
-        {"content": "echo $HOSTNAME"},
         {"content": "echo $PARAM_OTHER"},
         {"content": "echo $TASK_SCHEDULED_AT"},
         {"content": "echo $RD_JOB_ID"},
@@ -206,10 +193,10 @@ def test_the_comment_that_a_warning_names_turns_it_off(task: dict[str, Any]) -> 
     (comment,) = re.findall(r"`(# dts: .*?)`", warning)
     script = task["content"] if isinstance(task["content"], str) else shlex.join(task["content"])
     assert warnings(f"{comment}\n{script}") == warnings(f"{script} {comment}") == []
-    assert len(warnings(f"# dts: ignore[timeout, shell-error]\n{script}")) == 1
+    assert len(warnings(f"# dts: ignore[timeout]\n{script}")) == 1
 
 
-@pytest.mark.parametrize("comment", ["# dts: ignore[backgrond]", "# dts: ignore", "#dts:ignore[bash, Args]"])
+@pytest.mark.parametrize("comment", ["# dts: ignore[backgrond]", "# dts: ignore", "#dts:ignore[args, Args]"])
 def test_a_comment_without_a_known_kind_gets_a_warning(comment: str) -> None:
     assert found(f"true {comment}") == ["dts:"]
 

@@ -1,14 +1,13 @@
 """A script that reads a variable which it will not have gets a warning, and one that has taken care of it gets none."""
 
 import re
-import subprocess
 from typing import Any
 
 import pytest
 
 from common.domain.task import Submission
 from common.features.admission.checks import mistakes_of_task
-from common.features.admission.variables import BASH_VARIABLES, VARIABLES
+from common.features.admission.variables import VARIABLES
 from common.features.schedules.mistakes import mistakes_of_schedule
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.mistakes import mistakes_of_workflow
@@ -24,36 +23,6 @@ FILES = "sha256:" + "a" * 64
 def warnings(content: Any, **fields: Any) -> list[str]:
     steps = {"first": {"content": "true"}, "it": {"content": content, **fields}}
     return [mistake.why for mistake in mistakes_of_workflow(Workflow.of({"tasks": steps}))]
-
-
-@pytest.mark.parametrize(
-    ("script", "name"),
-    [
-        ("tar cf backup-$HOSTNAME.tar .", "HOSTNAME"),
-        ('if [ "$EUID" -ne 0 ]; then exit; fi', "EUID"),
-        ('[ "$HOSTNAME" = db1 ] && dump', "HOSTNAME"),
-        ("case $HOSTNAME in db*) dump;; esac", "HOSTNAME"),
-        ('cd "$(dirname "${BASH_SOURCE[0]}")"', "BASH_SOURCE"),
-        ("echo took $((SECONDS / 60))", "SECONDS"),
-        ("mail ops <<END\nit's '${HOSTNAME%%.*}'\nEND", "HOSTNAME"),
-        ("cat <<'END'\nit's\nEND\nls /run/user/$UID", "UID"),
-        ("HOSTNAME=$HOSTNAME ./report", "HOSTNAME"),
-        ('file=$HOSTNAME.tar; [ -f "$file" ] || dump', "HOSTNAME"),
-    ],
-)
-def test_a_variable_of_bash_needs_bash(script: str, name: str) -> None:
-    for content in (script, f"#!/bin/sh\n{script}", ["timeout", "5", "sh", "-ec", script]):
-        (warning,) = warnings(content)
-        assert warning.startswith(f"${name} is empty")
-    assert warnings(f"#!/bin/bash\n{script}") == warnings(["bash", "-c", script]) == []
-
-
-@pytest.mark.parametrize("name", ["HOSTNAME", "UID", "EUID"])
-def test_the_spelling_for_all_shells_has_the_value_of_bash(name: str) -> None:
-    advised = f"echo {BASH_VARIABLES[name]}"
-    expected = subprocess.check_output(["/bin/bash", "-c", f"echo ${name}"], env={})
-    assert subprocess.check_output(["/bin/sh", "-c", advised]) == expected
-    assert warnings(advised) == []
 
 
 @pytest.mark.parametrize(
@@ -108,7 +77,7 @@ def test_a_wrong_name_leads_to_the_right_one(content: str, advice: str) -> None:
         "ssh a 'echo $HOSTNAME' \"\\$UID\" printenv HOSTNAME # $RANDOM",
         """echo "$(ssh "$(cat host)" 'echo $HOSTNAME')" $$UID""",
         "bash <<'END'\necho $HOSTNAME\nEND",
-        '[ -n "$BASH_VERSION" ] && echo $RANDOM',
+        "tar cf backup-$HOSTNAME-$RANDOM.tar .",
         '[ -z "$TASK_NEEDS" ] || ls $TASK_NEEDS',
         "#!/bin/bash\nexport HOSTNAME; printenv HOSTNAME",
         "#!/usr/bin/perl\nprint $UID",

@@ -86,6 +86,12 @@ def test_a_failure_that_the_author_allows_does_not_stop_the_script(run: Run, con
     assert (result.status, result.warnings, ledger) == (Status.SUCCESS, (), ["after"])
 
 
+def test_a_script_that_starts_itself_under_a_lock_stops_too(run: Run) -> None:
+    lock = '[ -n "$LOCKED" ] || LOCKED=1 exec flock -n "$0" "$0"'
+    result, ledger = run(f"{lock}\n[[ $LOCKED ]] && echo locked >> $LEDGER\nfalse | cat\necho after >> $LEDGER")
+    assert (result.exit_code, ledger) == (1, ["locked"])
+
+
 def test_a_trap_cleans_up_after_the_failure(run: Run) -> None:
     result, ledger = run("trap 'echo cleaned >> $LEDGER' EXIT\n(exit 5)\necho after >> $LEDGER")
     assert (result.exit_code, ledger) == (5, ["cleaned"])

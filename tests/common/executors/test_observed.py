@@ -60,12 +60,21 @@ def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None
         "./server >/dev/null 2>&1 & ./quick; kill $!",
         "#!/bin/bash\nexec > >(tee log) 2>&1\necho done",
         "ln -s /bin/sh ssh-agent; ./ssh-agent -c 'sleep 600; :' >/dev/null 2>&1 &",
-        "(sleep 600 & echo > started; wait) & watchdog=$!; ./quick; kill $watchdog",
-        "./starter\n# dts: ignore[background]",
     ],
 )
 def test_helpers_and_programs_that_are_ending_get_no_warning(start: Start, folder: str, content: str) -> None:
     assert not warnings_of(start(content, cwd=folder, settings={"linger": 600}))
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        "(sleep 600 & echo > started; wait) & watchdog=$!; ./quick; kill $watchdog",
+        "./starter\n# dts: ignore[background]",
+    ],
+)
+def test_programs_that_are_meant_to_be_killed_get_no_warning(start: Start, folder: str, content: str) -> None:
+    assert not warnings_of(start(content, cwd=folder))
 
 
 @pytest.mark.parametrize(

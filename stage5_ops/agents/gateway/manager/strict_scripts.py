@@ -6,12 +6,11 @@ from dataclasses import replace
 from common.domain.task import Task
 from common.store.tasks import TaskStore
 from common.text.decoding import interpreter_of, normalize_script
+from common.text.syntax.shell import STRICT_HEADER
 from stage5_ops.base.store.leases import StoredLease, read_lease
 
 _FIRST_STRICT_RELEASE = (0, 26)
 _RELEASE = re.compile(r"(\d+)\.(\d+)\.")
-_STRICT_BASH = "#!/bin/bash\nset -e -o pipefail; shopt -s inherit_errexit; "
-"""The options of common/executors/shell.py. A first line can have only one, so commands set them."""
 
 
 class StrictScripts:
@@ -28,7 +27,7 @@ class StrictScripts:
         script = normalize_script(task.spec.content)
         if interpreter_of(script):
             return task
-        return replace(task, spec=task.spec.model_copy(update={"content": _STRICT_BASH + script}))
+        return replace(task, spec=task.spec.model_copy(update={"content": STRICT_HEADER + script}))
 
     def _uses_sh(self, agent: str, boot: str) -> bool:
         lease = self._leases.get(agent)

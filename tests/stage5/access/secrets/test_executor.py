@@ -107,7 +107,7 @@ def test_an_exception_that_is_cut_inside_the_value_shows_none_of_it(agent: Agent
 
 
 def test_the_output_limit_cuts_no_value_in_two(agent: Agent) -> None:
-    log = printed(start(agent, 'yes "$PASSWORD" | head -n 5000', output_limit=4099, **AS_VARIABLE))
+    log = printed(start(agent, '(yes "$PASSWORD" || true) | head -n 5000', output_limit=4099, **AS_VARIABLE))
 
     head, _, rest = log.partition("\n... ")
     assert set(head + rest.partition("cut by dts ...")[2]) == {"*", "\n"}

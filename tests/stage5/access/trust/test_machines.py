@@ -81,7 +81,7 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
 def test_a_users_server_keeps_its_token_and_keys_from_the_task_of_an_operator(users_server: ServerProcess) -> None:
     server = users_server.start()
     files = [server.data / "admin-token", server.data / "keys/secret-keys"]
-    command = f"cat {files[0]} {files[1]}; true"
+    command = f"cat {files[0]} {files[1]} || true"
 
     def files_read(client: Client) -> int:
         seen = output_of(client, client.submit(command).task_id)

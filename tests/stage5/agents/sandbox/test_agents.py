@@ -89,7 +89,7 @@ def test_without_a_sandbox_untrusted_tasks_wait(site: Site, operator: Client, na
 def test_a_direct_agent_keeps_only_untrusted_tasks_in_a_sandbox(site: Site, operator: Client) -> None:
     env = {**SANDBOX, "DTS_LEASE": "60", "DTS_SESSION": "60"}
     with DirectAgent("direct", site.home / "direct", env).start(site) as agent, site.client() as admin:
-        command = f"test -e {site.server.data}/admin-token; echo $?"
+        command = f"test -e {site.server.data}/admin-token && echo 0 || echo 1"
         assert [output_of(client, client.submit(command).task_id) for client in (admin, operator)] == ["0\n", "1\n"]
         agent.stop()
 

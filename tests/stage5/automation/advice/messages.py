@@ -220,12 +220,6 @@ STEPS = [
 ]
 SCRIPTS = [
     Case("effect.long-wait", script("sleep 7200") + "  «→§2»", has("task.timeout", 3 * 3600)),
-    Case("shell.bash", script("[ a «==→§2» a ] && echo same"), prints("same")),
-    Case("shell.bash", script("echo 'A=1' > FILE; «source FILE→§2»; echo $A"), prints("1")),
-    Case("shell.bash", script("sh -c 'echo a >&2' «|&→§2» tr a b"), prints("b")),
-    Case("shell.bash", script("sh -c 'echo a >&2' «>& FILE→§2»; cat FILE"), prints("a")),
-    Case("shell.bash", script("«→§2 »cat« <<< TEXT→»"), prints("TEXT")),
-    Case("shell.bash", script("echo «{1..9}→§2»"), prints("1 2 3 4 5 6 7 8 9")),
     Case("shell.ignore", script("echo a$TASK_SHARD «→§3»"), prints("a")),
     Case(
         "shell.ignore-list",
@@ -236,8 +230,6 @@ SCRIPTS = [
     Case("shell.env-same", task("«env: {PW: $PW}→§1: {PW: db}»"), has("task.secrets.PW", "db")),
     Case("variable.submits", script("test $TASK_API_TOKEN") + "  «→§2»", has("task.submits", True)),
     Case("variable.parameter", "every: 1m\n" + script("echo $PARAM_A") + "  «→§2: {PARAM_A: b}»", prints("b")),
-    Case("shell.redirect", script("sh -c 'echo a; echo b >&2' «&> FILE→§2»; cat FILE"), prints("a\nb")),
-    Case("variable.bash", script("test «$RANDOM→§1» -ge 0 && echo number"), prints("number")),
     Case("effect.flock", script("«flock -n $0 →»echo a") + "«→  §1: {sync: 1}»", has("task.limits.sync", 1)),
     Case("variable.returns", script("echo a > $TASK_RETURN") + "«→  §1: text»", has("task.returns", "text")),
     Case(

@@ -30,7 +30,6 @@ TASK: list[Warned | Counts] = [
     Refused("args", {"args": [{"a": 1}]}, "must be text", {**CALL, "args": [{"a": 1}]}),
     Warned("args", {"content": "./clean.sh", "args": ["-n"]}, "as a list", {"content": ["./clean.sh", "-n"]}),
     Warned("args", {"content": ". ./clean.sh", "args": ["-n"]}, "as a list", {"content": 'ls "$@"', "args": ["-n"]}),
-    Warned("content", {"content": "backup &> log"}, "2>&1", {"content": "backup > log 2>&1"}),
     Warned("env", {"env": {"PATH": "~/bin:$PATH"}}, "stay plain text", {"env": {"PATH": "/opt/bin"}}),
     Refused("http", {"http": {"url": "http://a"}}, "give one", {"content": "", "http": {"url": "http://a"}}),
     Refused("kwargs", {"kwargs": {"a": 1}}, "only CALL", {**CALL, "kwargs": {"a": 1}}),

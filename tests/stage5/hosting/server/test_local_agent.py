@@ -50,7 +50,7 @@ class SeparateAgent(JoinedAgent):
 def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labels(server: ServerProcess) -> None:
     server.env |= {"DTS_LABELS": "zone=a", "DTS_USERS": "", "DTS_TASK_USER": ""}
     server.start("--listen", "127.0.0.2:0")
-    seen = output_of(server, f"id -u; cat {server.data}/admin-token; true", labels={"zone": "a"})
+    seen = output_of(server, f"id -u; cat {server.data}/admin-token || true", labels={"zone": "a"})
     assert (server.token in seen, "so they can read" in server.log) == (os.geteuid() != 0,) * 2
     assert not seen.startswith("0\n")
     with server.client() as client:

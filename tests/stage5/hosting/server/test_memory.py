@@ -69,7 +69,7 @@ def open_gate(site: Site) -> None:
 def build_and_wait(site: Site) -> None:
     """Let `build` print 120 KB for `ship`, which also waits for the gate, until other output has left the store."""
     site.submit(
-        build={"content": "base64 /dev/urandom | head -c 120000"},
+        build={"content": "(base64 /dev/urandom || true) | head -c 120000"},
         wait={"content": gate(site)},
         ship={"content": 'wc -c < "$TASK_NEEDS/build/output"', "needs": ["build", "wait"], "timeout": 1},
     )
