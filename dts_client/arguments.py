@@ -4,14 +4,12 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from dts_client.conversions import Converter, has_decorator, restored
+from dts_client.conversions import restored
 from dts_client.encoding import Encoder, check_same, decode
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
-from dts_client.mistakes import warn
 from dts_client.names import called_function
 from dts_client.objects import EncodingError, place_of
-from dts_client.outcomes import may_need_conversion
 
 MAX_BYTES, MAX_ITEMS = 1_000_000, 10_000
 """The server's limits for the arguments of a call, and for the items of `map`."""
@@ -45,16 +43,6 @@ def encode_argument(value: Any, hint: Hint | None, where: str) -> tuple[Any, boo
     return (encoded, True) if encoder.kinds else (value, False)
 
 
-def warn_of_dict(function: object, value: Any, hint: Hint, where: str) -> None:
-    """Warn if an argument has a dict where the function has annotated a dataclass or model."""
-    if has_decorator(function):
-        return
-    converter = Converter(only_restore=True)
-    converter.convert(value, hint, where)
-    if converter.dict_for_model:
-        warn(converter.dict_for_model)
-
-
 def encode_arguments(
     function: object, args: Any, kwargs: Any, where: str = "", encoded: Collection[int | str] = (), *, first: int = 0
 ) -> dict[str, Any]:
@@ -76,8 +64,6 @@ def encode_arguments(
             return value
         hint = Hint.of_argument(called_function(function), key, first) if callable(function) else None
         as_json, is_encoded = encode_argument(value, hint, where + place_of(key))
-        if hint and key not in encoded and _may_have_wrong_dict(function, key, value, first):
-            warn_of_dict(called_function(function), value, hint, where + place_of(key))
         if is_encoded and key not in encoded:
             listed.append(key)
         return as_json
@@ -85,15 +71,6 @@ def encode_arguments(
     args, kwargs = [sent(*pair) for pair in enumerate(args)], {key: sent(key, value) for key, value in kwargs.items()}
     _check_size(args, kwargs, where)
     return {"args": args, "kwargs": kwargs, "encoded": listed} if listed else {}
-
-
-def _may_have_wrong_dict(function: Any, key: int | str, value: Any, first: int) -> bool:
-    """Rule out most arguments, because reading an annotation exactly would slow down a batch."""
-    if not isinstance(value, dict | list | tuple):
-        return False
-    if isinstance(key, int):
-        return may_need_conversion(called_function(function), first + key, [value], {})
-    return may_need_conversion(called_function(function), 0, [], {key: value})
 
 
 def check_arguments(args: Any, kwargs: Any) -> None:

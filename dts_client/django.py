@@ -29,7 +29,6 @@ from dts_client.encoding import decode, map_encoded
 from dts_client.errors import InvalidTask
 from dts_client.hints import Hint
 from dts_client.marks import plain
-from dts_client.mistakes import warn
 from dts_client.objects import EncodingError
 from dts_client.options import Options, check_options, check_shared, keep_running_code, merged
 from dts_client.outcomes import trim_traceback
@@ -73,7 +72,8 @@ class Backend(BaseTaskBackend):
         check_shared(self._fields, f"TASKS[{alias!r}]")
         for name in params:
             if name.lower() in {"client", *Options.__optional_keys__}:
-                warn(f'{name} has no effect in TASKS[{alias!r}]. Write "OPTIONS": {{"{name.lower()}": ...}}')
+                advice = f'Write "OPTIONS": {{"{name.lower()}": ...}}'
+                raise InvalidTask(f"{name} has no effect in TASKS[{alias!r}]. {advice}")
         keep_running_code(self._fields)
 
     def enqueue(self, task: base.Task[..., Any], args: Any, kwargs: Any) -> base.TaskResult[Any]:

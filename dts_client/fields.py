@@ -11,7 +11,6 @@ from enum import Enum
 from typing import Any
 
 from dts_client.errors import InvalidTask
-from dts_client.mistakes import warn
 from dts_client.names import call_of, exception_names, options_of
 from dts_client.options import COUNTERPARTS, Composed, json_name, keep_running_code, merged
 from dts_client.times import interval_text, time_text, zone_name
@@ -42,7 +41,8 @@ def task_document(fields: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Return the document of a task. Its `content` may be a function. `where` is put before names in messages."""
     fields = with_options(fields)
     if "timeout" in fields and fields["timeout"] is None:
-        warn(f'{where}timeout: None means the default of one hour. Pass timeout="30d" for the longest limit, or "1h"')
+        advice = 'Pass timeout="30d" for the longest limit, or "1h"'
+        raise InvalidTask(f"{where}timeout: None would mean the default of one hour. {advice}")
     named = _named(fields, where)
     if callable(content := named.get("content")):
         function, args, kwargs = call_of(named["content"], named.get("args", ()), named.get("kwargs", {}))

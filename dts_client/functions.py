@@ -10,7 +10,7 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from functools import update_wrapper
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
-from dts_client.mistakes import discards_result, warn
+from dts_client.mistakes import discards_result, refuse
 from dts_client.names import Wrapper, call_of, options_of, unwrapped
 from dts_client.options import Options, check_options, check_shared, keep_running_code, merged
 
@@ -210,7 +210,7 @@ class Function(Wrapper, Generic[P, R]):
         if discards_result(sys._getframe(1)):  # noqa: SLF001
             name = getattr(self, "__name__", "function")
             advice = f"Write {name}.options(...).submit(...) or {name}.options(...).step(...)"
-            warn(f"this .options() does not change {name}, because it returns a copy that nothing keeps. {advice}")
+            refuse(f"this .options() does not change {name}, because it returns a copy that nothing keeps. {advice}")
         return changed
 
 

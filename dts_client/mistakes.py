@@ -1,4 +1,4 @@
-"""Warns of likely mistakes, once for each place in the application's code."""
+"""Refuses mistakes in an application's code, and issues the server's advice as Python warnings."""
 
 import sys
 import warnings
@@ -6,7 +6,7 @@ from opcode import opmap
 from types import FrameType
 from typing import Any
 
-from dts_client.errors import MistakeWarning
+from dts_client.errors import InvalidTask, MistakeWarning
 
 _LIBRARIES = ("dts_client.", "common.features.", "common.service.", "django.", "django_tasks.")
 _COMMANDS = ("dts_tools.", "stage5_ops.")
@@ -14,13 +14,17 @@ _COMMANDS = ("dts_tools.", "stage5_ops.")
 _warned: set[tuple[str, int, str]] = set()
 
 
+def refuse(message: str) -> None:
+    """Raise InvalidTask for a mistake in the options of a function, unless an agent is only importing its module."""
+    frame, _ = _application_frame()
+    if not _is_imported_by_agent(frame):
+        raise InvalidTask(message)
+
+
 def warn(*texts: str, prefix: str = "") -> None:
     """Issue warnings for the line that has called dts, but not again about a field. Its name precedes ": "."""
-    frame, level = sys._getframe(), 1  # noqa: SLF001
-    while (module := frame.f_globals.get("__name__", "")).startswith(_LIBRARIES) and frame.f_back:
-        frame, level = frame.f_back, level + 1
-    # An agent imports the module for each call. The submitting program has had the warnings of that import.
-    if module.startswith(_COMMANDS) or (hasattr(sys, "_dts_agent") and frame.f_code.co_name == "<module>"):
+    frame, level = _application_frame()
+    if _module_of(frame).startswith(_COMMANDS) or _is_imported_by_agent(frame):
         return
     # Python's own record is by text, which can differ in each call, and is lost whenever a filter changes.
     places = {text: (frame.f_code.co_filename, frame.f_lineno, prefix + text.split(": ")[0]) for text in texts}
@@ -30,11 +34,21 @@ def warn(*texts: str, prefix: str = "") -> None:
     _warned.update(places.values())
 
 
-def warn_at(file: str, line: int, module: str, text: str) -> None:
-    """Issue a warning for a line that has run earlier, once."""
-    if (file, line, text) not in _warned:
-        warnings.warn_explicit(text, MistakeWarning, file, line, module)
-        _warned.add((file, line, text))
+def _application_frame() -> tuple[FrameType, int]:
+    """Return the frame that has called dts, and its `stacklevel` for the caller of this function."""
+    frame, level = sys._getframe(1), 1  # noqa: SLF001
+    while _module_of(frame).startswith(_LIBRARIES) and frame.f_back:
+        frame, level = frame.f_back, level + 1
+    return frame, level
+
+
+def _module_of(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__", ""))
+
+
+def _is_imported_by_agent(frame: FrameType) -> bool:
+    """An agent imports the module for each call. That call has been accepted, so the import must not fail or warn."""
+    return hasattr(sys, "_dts_agent") and frame.f_code.co_name == "<module>"
 
 
 def discards_result(caller: FrameType) -> bool:

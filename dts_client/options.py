@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
 from dts_client.errors import InvalidTask
-from dts_client.mistakes import warn
+from dts_client.mistakes import refuse
 from dts_client.times import Duration, Time
 
 Selection = Sequence[str | os.PathLike[str]] | Mapping[str, Any]
@@ -105,7 +105,7 @@ def json_name(name: str) -> str:
 def check_options(options: Mapping[str, object], known: frozenset[str], function: str) -> None:
     """Raise InvalidTask if an option has none of the `known` names. The API checks the values."""
     if str(options.get("type") or "CALL").upper() != "CALL":
-        warn(f"{function}: type: a function runs as a CALL task; leave the type out")
+        refuse(f"{function}: type: a function runs as a CALL task; leave the type out")
     for name in options:
         if name in known or json_name(name) in (*map(json_name, known), *_UNLISTED):
             continue
@@ -140,26 +140,30 @@ def _advice(name: str, value: object, known: frozenset[str]) -> str:
 
 
 def merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return all fields. A given one replaces its default in either spelling, and its counterpart."""
-    _warn_of_dropped_entries(defaults, given)
+    """Return all fields. A given one replaces its default in either spelling, and its counterpart.
+
+    Raises InvalidTask if that would drop an entry of a mapping like `env`.
+    """
+    _check_dropped_entries(defaults, given)
     replaced = set(map(json_name, given))
     replaced |= {json_name(COUNTERPARTS.get(json_name(name), name)) for name in given if given[name] is not None}
     return {name: value for name, value in defaults.items() if json_name(name) not in replaced} | dict(given)
 
 
-def _warn_of_dropped_entries(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> None:
+def _check_dropped_entries(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> None:
     for name in filter(given.get, _MAPPINGS):
         old, new = defaults.get(name) or defaults.get(json_name(name)), given[name]
         if isinstance(old, Mapping) and isinstance(new, Mapping) and (lost := [key for key in old if key not in new]):
             advice = f"Repeat what it needs, or first remove the option with {name}=None"
-            warn(f"{name} replaces the earlier option, so the task does not get {', '.join(map(str, lost))}. {advice}")
+            keys = ", ".join(map(str, lost))
+            refuse(f"{name} replaces the earlier option, so the task would not get {keys}. {advice}")
 
 
 def check_shared(options: Mapping[str, object], where: str) -> None:
-    """Warn of options that can't be the same for all calls of a function."""
+    """Raise InvalidTask for options that can't be the same for all calls of a function."""
     for name in filter(options.get, ("task_id", "request_id")):
         advice = f"Remove it, and give each call its own id: .options({name}=...).submit(...)"
-        warn(f"all calls share this {name}, so only the first one runs. {advice}", prefix=f"{where}: ")
+        refuse(f"{where}: all calls would share this {name}, so only the first one would run. {advice}")
 
 
 def keep_running_code(options: Mapping[str, Any]) -> None:

@@ -12,17 +12,16 @@ from copy import copy, deepcopy
 from itertools import count, islice
 from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, Unpack, cast
 
-from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments, warn_of_dict
+from dts_client.arguments import MAX_ITEMS, Placeholder, encode_argument, encode_arguments
 from dts_client.errors import InvalidTask
 from dts_client.fields import task_document
 from dts_client.hints import Hint
 from dts_client.list_params import MAX_PARAMS, argument_of
 from dts_client.marks import has_marks
-from dts_client.mistakes import warn
 from dts_client.names import call_of, called_function, options_of
 from dts_client.options import Composed, StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
-from dts_client.step_copies import Lineage, check_task, check_workflow
+from dts_client.step_copies import Lineage
 from dts_client.step_marks import item_names
 from dts_client.step_values import as_constant, other_class
 
@@ -166,7 +165,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(
                 f"{self._function}: this step is a workflow, not one task. Write workflow=step, or step.submit()"
             )
-        check_task(self._lineage, self._function)
+        self._lineage.check(self._function)
         return self._task
 
     def _as_workflow(self, job_params: Collection[str] = ()) -> dict[str, Any]:
@@ -174,12 +173,11 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._check_parameters(names, job_params)
         for step in names:
             step._check_unused(self)
+            step._lineage.check(step._function)
+        self._check_followers(names)
         tasks = {name: step._document(names) for step, name in names.items()}
-        check_workflow({step._lineage: step._function for step in names})
         for step in names:
             step._last = self
-        for name in {name for step in names for name in step._followers} - {step._function for step in names}:
-            warn(f"the step {name} will not run, because {self._function} does not need it. Submit that step instead")
         return tasks
 
     def _document(self, names: Mapping[Step[object], str]) -> dict[str, Any]:
@@ -246,6 +244,14 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 raise InvalidTask(f"{used[name]._function}: there is no parameter {name!r}. {advice}")
             raise InvalidTask(f"{self._function}: no step uses the parameter {name!r}. Pass param({name!r}) to one")
 
+    def _check_followers(self, steps: Collection[Step[object]]) -> None:
+        followers = {function for step in steps for function in step._followers}
+        if left_out := followers - {step._function for step in steps}:
+            raise InvalidTask(
+                f"the step {min(left_out)} would not run, because {self._function} does not need it. "
+                "Submit that step instead"
+            )
+
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
@@ -298,8 +304,8 @@ def _checked(value: object, hint: Hint | None, where: str) -> object:
         for step in _steps_in(value)[:1]:
             returns = Hint.of_result(step._called)
             if hint and (other := other_class(returns if step._items is None else returns.in_list(), hint)):
-                text = f"{where}: {step._function} returns {other}. Convert it in a step, or correct the annotation"
-                warn(text)
+                advice = "Convert it in a step, or correct the annotation"
+                raise InvalidTask(f"{where}: {step._function} returns {other}. {advice}")
         return value
     encode_argument(value, hint, where)
     return deepcopy(value)
@@ -342,9 +348,7 @@ def map_step(
             advice = "Pass lists of several values as items"
             raise InvalidTask(f"{step._function}: `map` accepts at most {MAX_ITEMS:,} items. {advice}")
     hint = Hint.of_argument(step._called, next(name for name, value in step._params.items() if value is _ITEM))
-    where = f"{step._function}: items"
-    checked = _checked(items, hint.in_list(), where)
-    warn_of_dict(step._called, checked, hint.in_list(), where)
+    checked = _checked(items, hint.in_list(), f"{step._function}: items")
     step._items = cast("Placeholder | list[Any]", checked)
     step._check_needs()
     return step

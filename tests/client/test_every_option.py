@@ -27,9 +27,16 @@ WAYS: dict[str, Callable[[Client, Any], object]] = {
     "workflow of a job": lambda client, function: client.put_job("a", workflow=function.step("1")),
 }
 DJANGO = """
+import sys
 from types import SimpleNamespace
 from dts_client.django import Backend
-backend = Backend("a", {"RETRIES": 2, "OPTIONS": {"priority": 7, "request_id": "x"}})
+from dts_client.errors import InvalidTask
+for wrong in ({"RETRIES": 2}, {"OPTIONS": {"request_id": "x"}}):
+    try:
+        Backend("a", wrong)
+    except InvalidTask as error:
+        print(error, file=sys.stderr)
+backend = Backend("a", {"OPTIONS": {"priority": 7}})
 for priority in (-100, -1, 0, 1, 100):
     print(backend._fields_of(SimpleNamespace(queue_name="default", priority=priority, run_after=None))["priority"])
 """
@@ -65,16 +72,25 @@ def test_an_option_of_a_step_is_sent(recording: Client) -> None:
         assert f'"{json_name(name)}": {json.dumps(VALUES[name])}' in str(caught.value)
 
 
-@pytest.mark.filterwarnings("error")
-def test_the_spellings_that_the_warnings_name_get_none(recording: Client) -> None:
+def test_an_agent_can_import_a_module_whose_options_are_refused_elsewhere() -> None:
+    module = "import json, dts_client; print(dts_client.submittable(task_id='a')(json.dumps)(1))"
+    on_agent = subprocess.run(
+        [sys.executable, "-c", f"import sys; sys._dts_agent = 1; {module}"], capture_output=True, check=True
+    )
+    elsewhere = subprocess.run([sys.executable, "-c", module], capture_output=True, check=False)
+    assert on_agent.stdout == b"1\n"
+    assert b"all calls would share this task_id" in elsewhere.stderr
+
+
+def test_the_spellings_that_the_refusals_name_are_accepted(recording: Client) -> None:
     function = submittable(env={"A": "1"})(env=None)(env={"B": "2"})(json.loads)
     _ = function.options(env=None).options(env={"C": "3"}, request_id="a")
     with pytest.raises(SentError):
         recording.submit_workflow(submittable(json.dumps).step(1).after(function.step("1")).options(when="failure"))
 
 
-def test_django_counts_from_the_priority_in_its_options_and_warns_of_misplaced_ones() -> None:
+def test_django_counts_from_the_priority_in_its_options_and_refuses_misplaced_ones() -> None:
     ended = subprocess.run([sys.executable, "-c", DJANGO], capture_output=True, text=True, check=True)
     assert ended.stdout.split() == ["0", "6", "7", "8", "9"]
     assert "RETRIES has no effect" in ended.stderr
-    assert "all calls share this request_id" in ended.stderr
+    assert "all calls would share this request_id" in ended.stderr

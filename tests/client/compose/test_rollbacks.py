@@ -83,11 +83,11 @@ def test_the_warning_of_the_server_can_be_followed_with_after(site: Site) -> Non
 def test_undoes_survives_other_options_until_none_removes_it() -> None:
     deploy = scale.map([1])
     back = numbers.step(1).options(undoes=[deploy, deploy]).options(when="failure")
-    removed = workflow_document({"tasks": back.options(undoes=None)})["tasks"]
-    assert list(removed) == ["numbers"]
     sent = workflow_document({"tasks": back})["tasks"]["numbers"]
     assert sent["undoes"] == ["scale"]
     assert "needs" not in sent
+    plain = numbers.step(1).options(undoes=[scale.step(1)]).options(undoes=None)
+    assert list(workflow_document({"tasks": plain})["tasks"]) == ["numbers"]
 
 
 @pytest.mark.parametrize("undoes", ["scale", ["scale"], scale, [None]], ids=range(4))

@@ -57,10 +57,10 @@ def test_schedules_jobs_and_workflows_get_the_options_of_the_decorator(task: obj
 
 
 def test_the_options_of_the_caller_win_in_any_spelling() -> None:
-    given = {"retryDelay": 9, "retries": 0, "timeout": None, "start_at": "2030-01-01T00:00:00Z"}
+    given = {"retryDelay": 9, "retries": 0, "timeout": 7, "start_at": "2030-01-01T00:00:00Z"}
     document = task_document({"content": scale.options(delay=5), **given})
-    assert (document["retryDelay"], document["retries"]) == (9, 0)
-    assert document.keys().isdisjoint({"delay", "timeout"})
+    assert (document["retryDelay"], document["retries"], document["timeout"]) == (9, 0, 7)
+    assert "delay" not in document
 
 
 def test_the_limits_are_those_of_the_server() -> None:

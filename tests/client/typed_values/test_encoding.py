@@ -35,7 +35,7 @@ from pydantic import BaseModel, Field, HttpUrl, RootModel, SecretStr
 
 from dts_client.arguments import encode_arguments
 from dts_client.encoding import decode, encode
-from dts_client.errors import InvalidTask, MistakeWarning
+from dts_client.errors import InvalidTask
 from dts_client.fields import task_document
 from dts_client.marks import plain
 from dts_client.outcomes import Refused, arguments, returned
@@ -281,19 +281,15 @@ def test_no_argument_gets_the_type_of_its_neighbour_behind_a_decorator() -> None
         ([ORDER], list[Order], False),
     ],
 )
-def test_caller_and_run_are_warned_of_a_dict_for_a_model(
-    value: Any, annotation: Any, is_mistake: bool, monkeypatch: pytest.MonkeyPatch, recwarn: pytest.WarningsRecorder
-) -> None:
+def test_a_run_is_warned_of_a_dict_for_a_model(value: Any, annotation: Any, is_mistake: bool) -> None:
     def function(order: Any) -> None: ...
 
-    monkeypatch.setattr("dts_client.mistakes._warned", set())
     function.__annotations__["order"] = annotation
     of_run: list[str] = []
     # A decorator may convert the dict.
     for called in (function, functools.cache(function)):
         arguments("f", called, encode_arguments(called, [value], {}) or {"args": [value], "kwargs": {}}, of_run)
     assert len(of_run) == is_mistake
-    assert [str(warning.message) for warning in recwarn if warning.category is MistakeWarning] == of_run
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from common.features.upgrades.agents import fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS, features_used
 from dts_client import Client, TaskFailed, param, submittable
 from dts_client.encoding import decode, encode
+from dts_client.errors import InvalidTask
 from dts_client.fields import task_document
 from dts_tools.cli.views.task import task_details
 from stage5_ops.access.secrets.forms import printed_forms
@@ -109,18 +110,10 @@ def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: 
 
 
 @pytest.mark.usefixtures("dts_tasks")
-def test_a_result_for_another_class_gives_a_warning_with_both_names() -> None:
+def test_a_result_for_another_class_is_refused_with_both_names() -> None:
     price: Any = submittable(orders.price).step()
-    with pytest.warns(UserWarning, match="price returns Eur, but the annotation is Usd"):
-        submittable(orders.charge).step(price).submit().get()
-
-
-@pytest.mark.usefixtures("dts_tasks")
-def test_a_dict_for_a_model_gets_a_warning_in_a_call_a_step_and_a_map() -> None:
-    function: Any = submittable(orders.unannotated)
-    for send, value in ((function.submit, {}), (function.step, {}), (function.map, [ORDER, {}])):
-        with patch("dts_client.mistakes._warned", set()), pytest.warns(UserWarning, match=r"Pass Order\(\.\.\.\)"):
-            send(value)
+    with pytest.raises(InvalidTask, match="price returns Eur, but the annotation is Usd"):
+        submittable(orders.charge).step(price)
 
 
 def test_only_a_task_with_encoded_arguments_needs_new_processes() -> None:

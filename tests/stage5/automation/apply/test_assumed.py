@@ -3,11 +3,9 @@
 import json
 import re
 import time
-import warnings
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from click.testing import CliRunner
@@ -15,6 +13,7 @@ from click.testing import CliRunner
 from common.domain.task import Submission
 from common.features.admission.checks import as_warnings, mistakes_of_task
 from dts_client import submittable
+from dts_client.errors import InvalidTask
 from dts_client.fields import job_document, task_document
 from dts_tools.cli.root import root
 from stage5_ops.automation.apply.effective import effective_values
@@ -268,13 +267,9 @@ def test_the_pause_that_replaces_a_long_delay_fits_its_time_limit() -> None:
     ],
 )
 def test_none_is_not_taken_for_no_limit_in_silence(convert: Callable[[str | None], object]) -> None:
-    with patch("dts_client.mistakes._warned", set()), warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
-        convert("30d")
-        assert not caught
+    convert("30d")
+    with pytest.raises(InvalidTask, match="timeout: None would mean the default of one hour"):
         convert(None)
-    (warning,) = caught
-    assert "timeout: None means the default of one hour" in str(warning.message)
 
 
 @pytest.mark.parametrize("value", ["null", "~", ""])
