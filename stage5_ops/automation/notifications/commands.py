@@ -1,7 +1,7 @@
 """`dts notify`: tests receivers of notifications, and shows what was sent."""
 
-import threading
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any
 
 import click
@@ -13,9 +13,6 @@ from dts_tools.cli.options import json_option, tasks_option
 from dts_tools.output.console import Cell, on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 
-BY = "cli"
-MOST = 200
-"""Notifications on one page of a list."""
 PATIENCE = 20.0
 """How many seconds to wait for the result of a test."""
 ROW = ("created", "event", "about", "to", "state", "tries", "error")
@@ -53,21 +50,16 @@ def test(ctx: click.Context, url: str, lines: Sequence[str], as_json: bool, redi
     \b
     Exit codes: 0 accepted by the receiver · 1 not accepted · 2 URL can't be used · 5 no server, or no task-manager
     """
-    from common.domain.ids import IdGenerator
-    from dts_tools.cli.connection import open_connection
-    from stage5_ops.automation.notifications.operations import StoreNotifications, receiver_for_test
+    from dts_tools.cli.connection import open_tasks
+    from stage5_ops.automation.notifications.operations import receiver_for_test
+    from stage5_ops.automation.notifications.terminal import NotificationClient
 
     try:
         headers = receiver_for_test(url, header_lines(lines)).get("headers")
     except ValueError as error:
         raise click.UsageError(f"{error}.") from None
-    with open_connection(ctx, redis_url) as connection:
-        service, test_id = StoreNotifications.on(connection.service), IdGenerator(connection.clock).new()
-        found = service.test_receiver(test_id, url, headers or {}, BY)
-        end = connection.clock.monotonic() + PATIENCE
-        while found["state"] == "waiting" and connection.clock.monotonic() < end:
-            connection.clock.wait(threading.Event(), 0.1)
-            found = service.notification(found["notificationId"]) or found
+    with open_tasks(ctx, redis_url) as connection:
+        found = NotificationClient(connection.http).test_notification(url, PATIENCE, headers=headers)
     if as_json:
         print_json(found)
     elif found["state"] == "waiting":
@@ -103,19 +95,14 @@ def list_notifications(ctx: click.Context, limit: int, failed: bool, as_json: bo
     \b
     Exit codes: 0 listed, even if there is none · 5 no server
     """
-    from dts_tools.cli.connection import open_connection
-    from stage5_ops.automation.notifications.operations import StoreNotifications
+    from dts_tools.cli.connection import open_tasks
+    from stage5_ops.automation.notifications.terminal import NotificationClient
 
-    found: list[dict[str, Any]] = []
-    cursor = ""
-    with open_connection(ctx, redis_url) as connection:
-        while len(found) < limit:
-            page, cursor = StoreNotifications.on(connection.service).notifications(MOST, cursor)
-            found += [one for one in page if one["error"] or not failed]
-            if not cursor:
-                break
+    with open_tasks(ctx, redis_url) as connection:
+        listed = NotificationClient(connection.http).notifications()
+        wanted = (notification for notification in listed if notification["error"] or not failed)
+        found = list(islice(wanted, limit))
         now = connection.clock.time()
-    del found[limit:]
     if as_json:
         print_json({"notifications": found})
     elif found or not on_terminal():

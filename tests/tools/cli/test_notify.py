@@ -12,6 +12,12 @@ from tests.tools.cli.conftest import Dts
 pytestmark = pytest.mark.long
 
 
+@pytest.fixture(autouse=True)
+def _client_waits_on_the_stepped_clock(dts: Dts) -> None:
+    if dts.asked:
+        dts.asked.http.clock = dts.clock
+
+
 def test_a_receiver_is_tested(dts: Dts) -> None:
     store = NotificationStore(dts.place.store)
 
