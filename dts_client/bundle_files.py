@@ -27,7 +27,6 @@ _EXCLUDES_NOTHING = "excludes nothing, because there is no such file or folder; 
 _ONLY_AT_TOP = "applies only to the top folder, so deeper matches are sent; write '!**/{0}' for all, or '!./{0}'"
 _NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
 """Ignored files and folders that are left out without a warning."""
-_CRLF = "has Windows line ends (CRLF), with which a script fails on Linux; convert them to LF"
 _DOTENV = "sent, because git does not ignore it, and every viewer can read it. Add '!**/.env', or name it to send it"
 _SQLITE = (
     "is an SQLite database. A task changes only its own copy, which is then deleted. Leave it out, and use an absolute "
@@ -308,11 +307,9 @@ class _Search:
     def _with_hash(self, entry: Entry) -> Entry:
         path = self._root / entry.path
         data = path.read_bytes()
-        if data.startswith((b"#!/", b"#! /")) or path.suffix == ".sh":
-            if b"\r\n" in data[:4096]:
-                self._warn(path, _CRLF)
-            if not entry.executable:
-                self._warn(path, _NOT_EXECUTABLE)
+        is_script = data.startswith((b"#!/", b"#! /")) or path.suffix == ".sh"
+        if is_script and not entry.executable:
+            self._warn(path, _NOT_EXECUTABLE)
         if path.name == ".env" and path not in self._named:
             self._warn(path, _DOTENV)
         if data.startswith(b"SQLite format 3\0") and path.stat().st_mode & stat.S_IWUSR:

@@ -136,8 +136,7 @@ def test_scripts_that_would_not_start_get_a_warning(tmp_path: Path) -> None:
     write(tmp_path, "good", "plain", text="#!/bin/sh\n")
     for name in ("dos", "good"):
         (tmp_path / name).chmod(0o755)
-    crlf, mode = select(["."], tmp_path).warnings
-    assert crlf.startswith("dos: has Windows line ends")
+    (mode,) = select(["."], tmp_path).warnings
     assert mode.startswith("plain: is not executable")
 
 

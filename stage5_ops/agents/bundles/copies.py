@@ -13,6 +13,7 @@ from typing import IO
 
 from common.executors.directory import remove_directory
 from dts_client.bundle_format import Reader
+from stage5_ops.agents.bundles.scripts import content_to_write
 
 _NEW_FILE = os.O_WRONLY | os.O_CREAT | os.O_EXCL
 _removing = threading.Lock()
@@ -35,7 +36,7 @@ def unpack(bundle_id: str, packed: IO[bytes], work_dir: Path) -> str:
                 folders.add(folder)
             file = os.open(root + path, _NEW_FILE, 0o777 if entry.executable else 0o666)
             try:
-                for chunk in content:
+                for chunk in content_to_write(entry, content):
                     _write(file, chunk)
             finally:
                 os.close(file)
