@@ -1,5 +1,6 @@
 """`dts calendar list`, `get`, `add`, `set`, `import`, `remove`."""
 
+import sys
 from collections.abc import Callable, Sequence
 from datetime import date, datetime
 from typing import TYPE_CHECKING, Any
@@ -183,6 +184,7 @@ add = calendar.add_copy(set_days, "add", "Add a calendar.")
 def import_days(ctx: click.Context, /, name: str, replace: bool, dry_run: bool, as_json: bool, **given: Any) -> None:
     """Create or renew the calendar NAME. It needs an extra: pip install 'dts-scheduler[holidays]'.
 
+    With --file, it lists the events and asks which are days off. A script names them with --days-off.
     Notes on stderr say which days are left out, and how to get them. Days that you have added stay.
 
     \b
@@ -253,6 +255,7 @@ def _source(given: dict[str, Any]) -> Callable[["Calendar"], "Imported"]:
     from stage5_ops.automation.calendars.sources.countries import Country, import_country
     from stage5_ops.automation.calendars.sources.ics import Selection, import_ics
     from stage5_ops.automation.calendars.sources.ics_events import read_ics
+    from stage5_ops.automation.calendars.sources.ics_questions import ask_about
 
     sources = [option for option in ("country", "exchange", "file") if given[option]]
     if len(sources) != 1:
@@ -266,7 +269,8 @@ def _source(given: dict[str, Any]) -> Callable[["Calendar"], "Imported"]:
         raise click.BadParameter(f"it is more than {FAR} years away", param_hint="--valid-until")
     if given["file"]:
         text = read_ics(given["file"])
-        selection = Selection(given["days_off"], given["working_days"], given["ignore"], given["timezone"] or "")
+        ask = ask_about if sys.stdin.isatty() and sys.stderr.isatty() else None
+        selection = Selection(given["days_off"], given["working_days"], given["ignore"], given["timezone"] or "", ask)
         week = {} if given["weekend"] is None else {"weekend": given["weekend"].replace(",", " ").split()}
         return lambda existing: import_ics(text, selection, changed(existing, workdays=[], **week), year, until)
     code, is_exchange = given[sources[0]], bool(given["exchange"])

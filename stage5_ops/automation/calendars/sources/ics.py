@@ -1,7 +1,6 @@
 """Builds a calendar from an iCalendar file. The format doesn't say which events are days off."""
 
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 
@@ -13,12 +12,8 @@ from stage5_ops.automation.calendars.sources.imported import Imported, some
 
 REST = "*"
 YEARS_AHEAD = 10
-_DOUBTFUL = re.compile(
-    r"(?<!不上)(?<!停止上)班|(?<!非)工作日|出勤|営業日|근무|làm bù|\bрабоч|munkanap|arbeitstag|\bopen\b|\bmake.?up\b"
-    r"|(?<!non-)(?<!non )(?<!no )\bwork(ing|days?)?\b|\bobservance\b|\bhalf.?day\b|\bearly clos",
-    re.IGNORECASE,
-)
-"""Words of events on which people may work. They never decide what a day is; they only make the import ask."""
+SortedEvents = tuple[list[Event], list[Event], list[Event]]
+"""The days off, the working days, and the events that are left out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +24,8 @@ class Selection:
     working_days: Sequence[str] = ()
     ignore: Sequence[str] = ()
     timezone: str = ""
+    ask: Callable[[list[Event]], SortedEvents] | None = None
+    """Lets a person sort the events, if there is no text for days off."""
 
 
 def import_ics(
@@ -65,8 +62,8 @@ def import_ics(
     return Imported(calendar, notes, frozenset(workdays))
 
 
-def _sorted_out(events: list[Event], selection: Selection) -> tuple[list[Event], list[Event], list[Event]]:
-    """Return the days off, the working days, and the events that no text selects."""
+def _sorted_out(events: list[Event], selection: Selection) -> SortedEvents:
+    """Sort the events by the user's texts or answers. dts never guesses what a title means."""
     if selection.working_days and not selection.days_off:
         raise InvalidCalendar("--working-days needs --days-off TEXT, or --days-off '*' for all other events")
     texts_off = [text for text in selection.days_off if text != REST]
@@ -74,20 +71,25 @@ def _sorted_out(events: list[Event], selection: Selection) -> tuple[list[Event],
         if not any(_matches(event, [text]) for event in events):
             raise InvalidCalendar(f"no event has the text {text!r}. The file has: {_titles(events)}")
     events = [event for event in events if not _matches(event, selection.ignore)]
+    if not selection.days_off:
+        return _asked(events, selection)
     working = [event for event in events if _matches(event, selection.working_days)]
     if both := [event for event in working if _matches(event, texts_off)]:
         raise InvalidCalendar(f"--days-off and --working-days both select {_titles(both)}. Give longer texts")
     rest = [event for event in events if not _matches(event, selection.working_days)]
     if REST in selection.days_off:
         return rest, working, []
-    off = [event for event in rest if not texts_off or _matches(event, texts_off)]
-    if doubtful := [event for event in off if _is_doubtful(event)]:
-        raise InvalidCalendar(
-            f"these events may not be days off: {_titles(doubtful)}. Say which is which by a part of their titles: "
-            "--days-off TEXT, --working-days TEXT, --ignore TEXT. --days-off '*' counts all other events as days off. "
-            f"The file has: {_titles(events)}"
-        )
-    return off, working, [event for event in rest if texts_off and not _matches(event, texts_off)]
+    off = [event for event in rest if _matches(event, texts_off)]
+    return off, working, [event for event in rest if not _matches(event, texts_off)]
+
+
+def _asked(events: list[Event], selection: Selection) -> SortedEvents:
+    if selection.ask and events:
+        return selection.ask(events)
+    raise InvalidCalendar(
+        "the file doesn't say which events are days off. Name them by a part of their titles with --days-off TEXT, or "
+        f"give --days-off '*' for all. In a terminal, dts asks you instead. The file has: {_titles(events)}"
+    )
 
 
 def _matches(event: Event, texts: Sequence[str]) -> bool:
@@ -96,22 +98,16 @@ def _matches(event: Event, texts: Sequence[str]) -> bool:
     return any(text in names or description.startswith(text) for text in map(str.casefold, texts) if text)
 
 
-def _is_doubtful(event: Event) -> bool:
-    # WORK-HOLIDAY is Apple's mark of a day off.
-    names = f"{event.title}\n{event.categories.replace('WORK-HOLIDAY', '')}"
-    return bool(_DOUBTFUL.search(names) or _DOUBTFUL.match(event.description))
-
-
 def _notes(off: list[Event], others: list[Event], base: Calendar, selection: Selection) -> Iterator[str]:
-    if not selection.days_off:
-        yield f"all events count as days off: {_titles(off)}. --days-off TEXT or --ignore TEXT selects"
+    if selection.days_off and off:
+        yield f"these events are days off: {_titles(off)}"
     if on_weekends := [event for event in off if all(map(base.is_weekend, event.days))]:
         yield f"these days off are on a weekend: {_titles(on_weekends)}. If people work then, give --working-days TEXT"
     if partial := sorted((day, event.title) for event in off for day in event.days - event.whole_days):
         days = some([f"{day} {title!r}" for day, title in partial])
         yield f"parts of days are left out: {days}. `dts calendar set NAME --holiday DAY` adds a day"
     if others:
-        yield f"no text selects these events, so they are left out: {_titles(others)}"
+        yield f"these events are not selected, so they are left out: {_titles(others)}"
 
 
 def _last_known_day(events: list[Event], this_year: int) -> date:
@@ -123,4 +119,4 @@ def _last_known_day(events: list[Event], this_year: int) -> date:
 
 
 def _titles(events: Sequence[Event]) -> str:
-    return some([repr(title) for title in dict.fromkeys(event.title for event in events)])
+    return some([repr(title) for title in dict.fromkeys(event.title for event in events)], most=50)

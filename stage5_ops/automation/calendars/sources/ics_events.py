@@ -44,8 +44,10 @@ def read_ics(file: IO[bytes]) -> str:
     data = file.read(LARGEST + 1)
     if len(data) > LARGEST:
         raise InvalidCalendar(f"the file has more than {LARGEST:,} bytes. Export only the calendar with the holidays")
-    # Long lines are joined first, because some programs fold them within a character.
-    return decode_text(re.sub(rb"\r?\n[ \t]", b"", data), "the file")
+    # Long lines are joined before bad bytes are refused, because some programs fold them within a character.
+    joined = re.sub(r"\r*\n[ \t]", "", decode_text(data, "the file", errors="surrogateescape"))
+    text = decode_text(joined.encode(errors="surrogateescape"), "the file")
+    return "\n".join(line.rstrip() for line in re.split(r"\r\n?|\n", text))
 
 
 def read_events(text: str, first: date, last: date, timezone: str = "") -> list[Event]:

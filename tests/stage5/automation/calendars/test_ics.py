@@ -1,16 +1,17 @@
 """Importing iCalendar files. It is the year 2027."""
 
 import sys
-from datetime import date
 from io import BytesIO
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
 from common.domain.errors import InvalidCalendar
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.sources.ics import Selection, import_ics
 from stage5_ops.automation.calendars.sources.ics_events import read_ics
+from stage5_ops.automation.calendars.sources.ics_questions import ask_about
 from stage5_ops.automation.calendars.sources.imported import Imported, renewed
 
 pytestmark = pytest.mark.long
@@ -24,7 +25,7 @@ def ics(*events: str) -> str:
 
 
 def imported(text: str, **texts: Any) -> Imported:
-    return import_ics(text, Selection(**texts), Calendar.of({}), 2027)
+    return import_ics(text, Selection(**{"days_off": ["*"]} | texts), Calendar.of({}), 2027)
 
 
 MAY = "DTSTART;VALUE=DATE:20270503"
@@ -108,7 +109,7 @@ def test_days_that_are_written_in_utc_need_a_time_zone(header: str, zone: str, s
     with pytest.raises(InvalidCalendar, match=r"'Break'.*--timezone"):
         imported(text)
     assert imported(text, ignore=["Break"]).calendar.holidays == ["2027-12-24"]
-    found = import_ics(text, Selection(timezone=zone), Calendar.of({}), 2027)
+    found = import_ics(text, Selection(["*"], timezone=zone), Calendar.of({}), 2027)
     assert list(found.calendar.holidays) == [days, "2027-12-24"]
 
 
@@ -122,7 +123,8 @@ def test_the_user_says_which_events_are_working_days() -> None:
     found = imported(CHINESE, days_off=["休"], working_days=["班"])
     assert found.calendar.holidays == {"2027-10-01/2027-10-07": "国庆节（休）"}
     assert found.calendar.workdays == {"2027-10-09": "国庆节（班）"}
-    assert found.notes[0].endswith("left out: '秋分'")
+    assert found.notes[0] == "these events are days off: '国庆节（休）'"
+    assert found.notes[1].endswith("left out: '秋分'")
     assert imported(CHINESE, days_off=["*"], working_days=["班"], ignore=["秋分"]).calendar == found.calendar
 
 
@@ -131,21 +133,32 @@ def test_a_working_day_of_the_file_replaces_a_stored_holiday() -> None:
     assert renewed(Calendar.of({"holidays": ["2027-05-03/2027-05-04"]}), found).calendar.holidays == ["2027-05-04"]
 
 
-@pytest.mark.parametrize(
-    "line", ["SUMMARY:補行上班", "SUMMARY:Working~Saturday", "DESCRIPTION:Observance", "CATEGORIES:a,Workday"]
-)
-def test_an_event_that_may_be_a_working_day_is_a_day_off_only_if_the_user_says_so(line: str) -> None:
-    with pytest.raises(InvalidCalendar, match="may not be days off"):
-        imported(ics(f"{MAY} {line}"))
-    assert imported(ics(f"{MAY} {line}"), days_off=["*"]).calendar.kind_of(date(2027, 5, 3)) == "holiday"
+@pytest.mark.parametrize("title", ["Предпраздничный день", "Jornada reducida", "Christmas"])
+def test_no_event_is_a_day_off_unless_the_user_says_so(title: str) -> None:
+    with pytest.raises(InvalidCalendar, match=f"--days-off TEXT.* The file has: '{title}'"):
+        imported(ics(f"{MAY} SUMMARY:{title.replace(' ', '~')}"), days_off=[])
+
+
+def test_a_person_sees_the_events_and_is_asked_until_the_answers_are_valid() -> None:
+    with CliRunner().isolation(input="\n7\nsecond\n2\n2\n3\n") as (stdout, stderr, _):
+        found = imported(CHINESE, days_off=[], ask=ask_about)
+        printed, asked = stdout.getvalue(), stderr.getvalue().decode()
+    assert found.calendar == imported(CHINESE, days_off=["休"], working_days=["班"]).calendar
+    assert "1  秋分: Thu 2027-09-23" in asked
+    assert "'2' is not among 1, 3" in asked
+    assert "秋分".encode() not in printed
+
+
+@pytest.mark.parametrize(("line_end", "encoding"), [(" \r\n", "utf-8"), ("\t\n", "utf-8"), ("\xa0\r\n", "utf-16")])
+def test_blanks_at_line_ends_change_nothing(line_end: str, encoding: str) -> None:
+    text = ics(f"{MAY} SUMMARY:May~|Day").replace("\r\n", line_end).replace("|", "\r\n ")
+    assert imported(read_ics(BytesIO(text.encode(encoding)))).calendar.holidays == {"2027-05-03": "May Day"}
 
 
 @pytest.mark.parametrize(
     ("texts", "error"),
     [
-        ({}, "may not be days off: '国庆节（班）'. "),
-        ({"days_off": ["国庆"]}, "may not be days off"),
-        ({"working_days": ["班"]}, "needs --days-off"),
+        ({"days_off": [], "working_days": ["班"]}, "needs --days-off"),
         ({"days_off": ["国庆"], "working_days": ["班"]}, "both select"),
         ({"days_off": ["*"], "working_days": ["补班"]}, "no event has the text '补班'"),
     ],

@@ -67,10 +67,12 @@ def test_an_ics_file_is_imported_as_apply_advises_and_moves_a_run(site: Site, tm
     file.write_text(ics(f"SUMMARY:Closed DTSTART:{year}0315 DTEND:{year}0318"))
     assert "`dts calendar import NAME --file FILE`" in dts(site, f"apply {file} --source days", 2)
     assert "can't be used with --file" in dts(site, f"calendar import shop --file {file} --category bank", 2)
-    assert "shop\tcreated" in dts(site, f"calendar import shop --file {file} --weekend ''")
-    assert "shop\tunchanged" in dts(site, f"calendar import shop --file {file}")
+    assert "The file has: 'Closed'" in dts(site, f"calendar import shop --file {file}", 2)
+    command = f"calendar import shop --file {file} --days-off closed"
+    assert "shop\tcreated" in dts(site, f"{command} --weekend ''")
+    assert "shop\tunchanged" in dts(site, command)
     file.write_text(ics(f"SUMMARY:Closed DTSTART:{year}0314T150000Z DTEND:{year}0317T150000Z"))
-    assert "shop\tunchanged" in dts(site, f"calendar import shop --file {file} --timezone Asia/Tokyo --replace")
+    assert "shop\tunchanged" in dts(site, f"{command} --timezone Asia/Tokyo --replace")
     rule = "'0 9 15 3 *' --calendar shop --on-day-off next"
     assert f"{year}-03-18T09:00:00Z" in dts(site, f"schedule next {rule}")
     dts(site, f"schedule add rent --cron {rule} true")
