@@ -1,7 +1,6 @@
 """Checks a service, and writes and removes its files. It never deletes data or settings."""
 
 import os
-import re
 import shlex
 import shutil
 import sys
@@ -12,7 +11,7 @@ from pathlib import Path
 
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unready
-from stage5_ops.hosting.server.joining.shared_settings import names_in
+from stage5_ops.base.environment_file import check_environment_file, names_in
 from stage5_ops.hosting.systemd.account import check_program, check_readable, ensure_account
 from stage5_ops.hosting.systemd.errors import NotInstalled, UnitConflict
 from stage5_ops.hosting.systemd.scope import TASK_ACCOUNT, Scope
@@ -180,8 +179,7 @@ def _prepare_environment_file(unit: Unit) -> None:
         path.write_text(text)
     if path.stat().st_mode & 0o006:
         raise BadSetting(f"{path} is for secrets, but all users have access. Run `chmod 600 {shlex.quote(str(path))}`")
-    if re.search(r"^\s*export\s", path.read_text(errors="replace"), re.MULTILINE):
-        raise BadSetting(f"{path} has lines with `export`, which systemd ignores. Write them as NAME=value")
+    check_environment_file(path)
 
 
 def _prepare_account(unit: Unit, readable: Sequence[Path]) -> None:

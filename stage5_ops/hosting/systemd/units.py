@@ -1,6 +1,7 @@
 """The text of the systemd units for `dts server` and for an agent."""
 
 import re
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -51,7 +52,6 @@ class Unit:
     def text(self) -> str:
         """Return the unit file. Raises `BadSetting` for a value that a unit can't contain."""
         system = bool(self.scope.account)
-        program, *arguments = map(_quoted, self.command)
         lines = [
             HEADER,
             "[Unit]",
@@ -68,7 +68,9 @@ class Unit:
             "TimeoutStartSec=300",
             "# Log lines carry their priority. Other output is a crash, or the reason why it can't start.",
             "SyslogLevel=err",
-            f"ExecStart={' '.join((program, *(argument.replace('$', '$$') for argument in arguments)))}",
+            "# Refuses settings that systemd would misread. The + lets it read a file that belongs to root.",
+            f"ExecStartPre=+{_command_line(self._check_command)}",
+            f"ExecStart={_command_line(self.command)}",
             *([f"Environment={_quoted(f'DTS_HOME={self.data}')}"] if self._direct_agent else ()),
             *([UNTRUSTED + self.untrusted] if self.untrusted else ()),
             # systemd reads this value as a pattern, and without quotes.
@@ -90,6 +92,12 @@ class Unit:
         return "\n".join(lines) + "\n"
 
     @property
+    def _check_command(self) -> tuple[str, ...]:
+        # As root, Python must load nothing from the home of the service's account. A user may have dts in their own.
+        isolation = "-I" if self.scope.account else "-P"
+        return (sys.executable, isolation, "-m", "stage5_ops.base.environment_file", str(self.environment_file))
+
+    @property
     def _direct_agent(self) -> bool:
         return self.role == "agent" and not self.joined
 
@@ -107,6 +115,11 @@ class Unit:
             "# Nothing in this service can write to /usr, /boot and /etc.",
             "ProtectSystem=full",
         ]
+
+
+def _command_line(command: tuple[str, ...]) -> str:
+    program, *arguments = map(_quoted, command)
+    return " ".join((program, *(argument.replace("$", "$$") for argument in arguments)))
 
 
 def _escaped(text: str) -> str:
