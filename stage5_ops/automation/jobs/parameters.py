@@ -283,6 +283,9 @@ class Parameter(BaseModel):
         return "" if text.strip() or self.may_be_empty else EMPTY
 
     def _refusal(self, value: object) -> str:
+        if self.type in ("integer", "number") and None in (self.min, self.max) and _is_too_long(value):
+            english = "takes {}, not {}, because the limit for numbers is ±{}. For long ids, give it `type: text`"
+            return phrase("param.digits", english, self.takes, shown(value), str(MAX_INTEGER))
         return phrase("param.wrong", "takes {}, not {}", self.takes, shown(value))
 
     def _range(self) -> str:
@@ -312,6 +315,13 @@ def shown(value: object) -> str:
         return "[...]" if isinstance(value, list) else "{...}"
     text = repr(value[:60] if isinstance(value, str) else value)
     return text if len(text) <= 50 else f"{text[:47]}..."
+
+
+def _is_too_long(value: object) -> bool:
+    if isinstance(value, str):
+        # The longest numbers are not even converted.
+        return bool(re.fullmatch(r"[-+]?[1-9][0-9]{16,}", value))
+    return isinstance(value, int | float) and abs(value) > MAX_INTEGER
 
 
 def _is_date(text: str) -> bool:

@@ -243,3 +243,29 @@ def test_the_job_of_a_run_is_copied_but_never_serialized() -> None:
     run = _run(_job({}), {})
     assert run.model_copy().job_run is run.job_run is not None
     assert run.model_dump().keys() == dict(run).keys() == run.model_fields_set == Submission.model_fields.keys()
+
+
+@pytest.mark.parametrize(
+    ("fields", "typed", "value"),
+    [
+        (TEXT, "north ", "north"),
+        (TEXT, "\u3000north east\t\n", "north east"),
+        ({"type": "list"}, "north \r\n south\xa0\r\n", ["north", "south"]),
+        ({"type": "list"}, '["north "]', ["north"]),
+        (TEXT, " ", " "),
+        (TEXT, "  one\n  two\n", "  one\n  two\n"),
+        ({"multiline": True}, "  one ", "  one "),
+        ({"pattern": ".*"}, "> ", "> "),
+        ({"default": ", "}, "; ", "; "),
+    ],
+)
+def test_blanks_around_a_text_are_removed_unless_they_matter(fields: dict[str, Any], typed: str, value: Any) -> None:
+    assert Parameter.model_validate(fields).from_text(typed) == value
+
+
+@pytest.mark.parametrize("typed", ["110101199003071234", "-9007199254740992", "9" * 40])
+@pytest.mark.parametrize("kind", ["integer", "number"])
+def test_the_refusal_of_a_long_number_names_the_limit_and_the_way_out(kind: str, typed: str) -> None:
+    parameter = Parameter.model_validate({"type": kind})
+    assert "±9007199254740991. For long ids, give it `type: text`" in parameter.problem(parameter.from_text(typed))
+    assert parameter.problem(parameter.from_text("9007199254740991")) == ""
