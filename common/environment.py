@@ -104,14 +104,16 @@ def variable_warnings(environ: Mapping[str, str], settings: Iterable[str], *, li
 
 
 def _pairs(text: str) -> dict[str, str]:
-    pairs = [part.strip().partition("=") for part in text.split(",") if part.strip()]
+    from common.text.pairs import parse_labels
+
+    pairs = parse_labels(text)
     wrong = [name for name, sign, _ in pairs if not (name and sign)]
     if wrong:
         raise BadSetting(f"{PREFIX}LABELS: {wrong[0]!r} is not name=value; write gpu=yes,zone=a")
     labels: dict[str, str] = {}
     for name, _, value in pairs:
-        if labels.setdefault(name.strip(), value.strip()) != value.strip():
-            raise BadSetting(f"{PREFIX}LABELS: {name.strip()!r} is given twice with different values; remove one")
+        if labels.setdefault(name, value) != value:
+            raise BadSetting(f"{PREFIX}LABELS: {name!r} is given twice with different values; remove one")
     return labels
 
 

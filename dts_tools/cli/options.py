@@ -88,6 +88,17 @@ class PairType(click.ParamType):  # type: ignore[type-arg]  # generic only since
         return name, text
 
 
+class LabelType(PairType):
+    """One label. Several in one value are refused, because they would become one label that no agent has."""
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, str]:
+        from common.text.pairs import parse_labels
+
+        if sum(1 for _, sign, _ in parse_labels(str(value)) if sign) > 1:
+            self.fail(f"{value!r} has several labels; give --label once for each.", param, ctx)
+        return super().convert(value, param, ctx)
+
+
 class SecondsType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
     """A number of seconds, or a duration like 5m."""
 

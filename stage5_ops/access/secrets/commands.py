@@ -8,7 +8,7 @@ import click
 
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
-from dts_tools.cli.options import PairType, json_option, tasks_option
+from dts_tools.cli.options import LabelType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_line, print_note, print_table
 
 _ACCESS = (
@@ -18,7 +18,7 @@ _ACCESS = (
     click.option(
         "--label",
         "labels",
-        type=PairType(),
+        type=LabelType(),
         multiple=True,
         help="Only agents with this label get the secret (repeatable).",
     ),

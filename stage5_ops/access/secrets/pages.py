@@ -7,6 +7,7 @@ from flask import Response, request
 
 from common.domain.errors import Rejected
 from common.features.operations.declarations import role_of
+from common.text.pairs import parse_labels
 from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.secrets.documents import ListedSecret
@@ -90,8 +91,8 @@ def _change(form: Mapping[str, str]) -> SecretChange:
         lines += "\n"
     if (line or lines) and not is_confidential(request.environ):
         raise SecretError(phrase("secret.no-tls", "the value was not stored, because the connection has no TLS"))
-    pairs = [label.strip().partition("=") for label in form["labels"].split(",") if label.strip()]
-    if not all(equals for _, equals, _ in pairs) or len({name.strip() for name, _, _ in pairs}) < len(pairs):
+    pairs = parse_labels(form["labels"])
+    if not all(equals for _, equals, _ in pairs) or len({name for name, _, _ in pairs}) < len(pairs):
         raise SecretError(phrase("secret.bad-labels", "write labels like role=db, zone=a, and each name only once"))
     access = {"jobs": re.findall(r"[^\s,，]+", form["jobs"]), "labels": {name: value for name, _, value in pairs}}
     value = line or lines or None

@@ -14,7 +14,7 @@ from click.core import ParameterSource
 from common.domain.errors import NotAllowed, Unavailable
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
-from dts_tools.cli.options import SECONDS, PairType, json_option, tasks_option
+from dts_tools.cli.options import SECONDS, LabelType, PairType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.image import RUN_AGENT, in_image
@@ -47,7 +47,7 @@ def _url(ctx: click.Context, param: click.Parameter, value: str | None) -> str |
 
 
 @click.command(short_help="Print the command that adds an agent.")
-@click.option("--label", "labels", type=PairType(), multiple=True, help="A label for the agent. Can be repeated.")
+@click.option("--label", "labels", type=LabelType(), multiple=True, help="A label for the agent. Can be repeated.")
 @click.option("--expires", type=SECONDS, default="1h", show_default=True, help="How long the token is valid.")
 @click.option("--uses", type=int, default=1, show_default=True, help="How many agents can join with the token.")
 @click.option(

@@ -11,6 +11,7 @@ from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
 from common.features.operations.declarations import retry_once, role_of
 from common.process.release import release
+from common.text.pairs import parse_labels
 from common.text.phrases import phrase
 from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
 from stage4_api.api.requests import chosen_project, parse_path
@@ -125,8 +126,8 @@ def _format_labels(labels: Mapping[str, str]) -> str:
 
 
 def _parse_labels(text: str) -> dict[str, str]:
-    pairs = [part.partition("=") for part in text.split(",") if part.strip()]
-    labels = {name.strip(): value.strip() for name, sign, value in pairs if sign}
+    pairs = parse_labels(text)
+    labels = {name: value for name, sign, value in pairs if sign}
     if len(labels) != len(pairs):
         raise ValueError("a label has no value, or is given twice")
     return labels

@@ -4,6 +4,7 @@ A field of a task that is not listed here is shown and typed as JSON.
 """
 
 import json
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,13 +17,13 @@ from common.features.notifications.urls import hide_urls
 from common.text.decoding import trimmed, with_unix_lines
 from common.text.durations import EXAMPLES, parse_duration
 from common.text.formatting import shorten_value
+from common.text.pairs import parse_pairs
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_client.encoding import readable
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.setting_rows import setting_row
-from stage5_ops.system.pages.pairs import parse_pairs
 
 
 def _pairs(text: str) -> dict[str, str]:
@@ -71,7 +72,7 @@ def _seconds(text: str) -> float:
 
 
 def _words(text: str) -> list[str]:
-    return text.replace(",", " ").split()
+    return re.findall(r"[^\s,，、]+", text)
 
 
 def _count(text: str) -> int:

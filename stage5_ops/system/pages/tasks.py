@@ -16,8 +16,10 @@ from common.domain.query import Query
 from common.domain.status import Answer, Status
 from common.domain.tracing import acting_as
 from common.features.operations.declarations import role_of
+from common.features.schedules.timetable import with_zone
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed
+from common.text.pairs import parse_pairs
 from common.text.phrases import phrase
 from dts_client.run_names import RunName
 from stage4_api.api import requests
@@ -34,12 +36,11 @@ from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import safe_return_path
 from stage5_ops.console.task_summary import reason
-from stage5_ops.console.zones import named_zone, with_zone
+from stage5_ops.console.zones import named_zone
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import MatchPage
 from stage5_ops.system.pages.bulk_retry import Action, BulkRetry
 from stage5_ops.system.pages.matching_runs import MatchingRuns
-from stage5_ops.system.pages.pairs import parse_pairs
 from stage5_ops.system.pages.run_list import Row, read_page
 
 DEFAULT_PAGE_SIZE = 50

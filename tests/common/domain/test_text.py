@@ -4,6 +4,7 @@ import pytest
 
 from common.domain.errors import BadText
 from common.text.decoding import decode_text, trimmed, with_unix_lines
+from common.text.pairs import parse_labels, parse_pairs
 
 TEXT = "naïve: 日本 🚀\nsecond line\n"
 
@@ -69,3 +70,16 @@ def test_invisible_characters_around_a_value_are_removed(value: str) -> None:
 def test_spaces_within_a_value_are_kept() -> None:
     assert trimmed("\n two  words\t") == "two  words"
     assert trimmed(" \r\n") == trimmed("") == ""
+
+
+@pytest.mark.parametrize("between", [",", ", ", "，", "， ", "、", "；", "; ", " ", "\u3000"])
+@pytest.mark.parametrize("sign", ["=", "＝"])
+def test_labels_are_split_at_what_people_type_between_them(between: str, sign: str) -> None:
+    text = f"role=db{between}zone{sign}b"
+    for parse in (parse_labels, parse_pairs):
+        assert [(name, value) for name, _, value in parse(text)] == [("role", "db"), ("zone", "b")]
+
+
+def test_a_label_keeps_the_blanks_and_punctuation_within_its_value() -> None:
+    labels = parse_labels("site=北京，海淀, gpu=big a100:80g，")
+    assert labels == [("site", "=", "北京，海淀"), ("gpu", "=", "big a100:80g")]

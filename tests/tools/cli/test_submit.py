@@ -418,3 +418,9 @@ def test_an_unavailable_server_is_not_asked_again(dts: Dts, monkeypatch: pytest.
     monkeypatch.setattr(dts.place.store, "submit", refuse)
     assert dts("submit", "echo hi").exit_code == ExitCode.UNREACHABLE
     assert len(asked) == 1
+
+
+def test_two_labels_in_one_option_are_refused(dts: Dts) -> None:
+    refused = dts("submit", "--label", "role=db，zone=b", "true")
+    assert refused.exit_code == 2
+    assert "give --label once for each" in refused.stderr

@@ -23,7 +23,8 @@ def test_labels_change_and_a_repeated_join_keeps_them(api: ConsoleApp, admin: st
 
 
 @pytest.mark.long
-def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens) -> None:
+@pytest.mark.parametrize("typed", ["role=db, zone=b", "role=db， zone=b"])
+def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens, typed: str) -> None:
     api = make_api(api_tokens=tokens.path)
     join(api, new_token(api, tokens.admin, labels={"role": "db", "old": "1"}))
     browser, path = logged_in(api, tokens.admin), "/agents/db1/labels"
@@ -31,5 +32,6 @@ def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens
     assert 'value="old=1, role=db"' in browser.get(path).text
     assert browser.post(path, before="", labels="<b>").status == 422
     ask(api, tokens.admin, "POST", LABELS, labels={"role": "web"})
-    page = browser.followed(browser.post(path, before="old=1, role=db", labels="role=db, zone=b")).text
+    page = browser.followed(browser.post(path, before="old=1, role=db", labels=typed)).text
     assert ("role=web" in page, "zone=b" in page, "old=1" in page) == (True, True, False)
+    assert 'value="role=web, zone=b"' in browser.get(path).text
