@@ -146,7 +146,9 @@ def _value(name: str, value: Any, where: str) -> Any:
         instead = f"; use {COUNTERPARTS[name]} instead" if name in COUNTERPARTS else ""
         raise InvalidTask(f"{where}{name}: takes {takes}, not a {type(value).__name__}{instead}")
     time: Any = value
-    return time_text(time, where + name) if name in _TIMES else _plain(value, where + name)
+    # A schedule reads a day in its own time zone.
+    is_day_of_schedule = name in ("from", "until") and type(value) is date
+    return time_text(time, where + name) if name in _TIMES and not is_day_of_schedule else _plain(value, where + name)
 
 
 def _plain(value: Any, where: str) -> Any:

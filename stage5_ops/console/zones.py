@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from common.features.schedules.timetable import load_zone
-from common.features.schedules.timing import format_time
 from stage4_api.api.problems import BAD_QUERY, Problem
 
 
@@ -14,26 +13,6 @@ def named_zone(fields: Mapping[str, str]) -> str:
         return load_zone(fields.get("zone", "")[:64] or "UTC").info.key
     except ValueError as error:
         raise Problem(BAD_QUERY, str(error)) from error
-
-
-def with_zone(text: str, zone_name: str, *, end: bool = False) -> str:
-    """Convert a time without an offset from a time zone to UTC. Other text stays, for its reader to check.
-
-    A time that the clocks repeat is the first one or, at the `end` of a period, the second. A time that they skip is
-    the moment of the change, as in schedules.
-    """
-    try:
-        typed = datetime.fromisoformat(text.strip())
-        if typed.tzinfo:
-            return text
-        zone = load_zone(zone_name)
-        first, second = (int(typed.replace(tzinfo=zone.info, fold=fold).timestamp()) for fold in (0, 1))
-        is_skipped = second < first
-        if is_skipped:
-            return format_time(zone.steady(second // 60 * 60))
-        return format_time(second if end else first)
-    except (ValueError, OverflowError):
-        return text
 
 
 def as_typed(stamp: str, zone_name: str) -> str:

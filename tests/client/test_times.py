@@ -9,6 +9,7 @@ import pytest
 
 from dts_client import Query
 from dts_client.errors import InvalidTask
+from dts_client.fields import schedule_document
 
 BERLIN = ZoneInfo("Europe/Berlin")
 SUMMER = datetime(2099, 7, 1, 8, tzinfo=BERLIN)
@@ -42,6 +43,10 @@ def test_a_pause_takes_a_duration(dts: Any) -> None:
 def test_a_query_takes_times(dts: Any) -> None:
     dts.submit("true")
     assert [len(list(dts.tasks(query=query))) for query in (Query(until=SUMMER), Query(since=SUMMER))] == [1, 0]
+
+
+def test_a_schedule_may_end_with_a_day() -> None:
+    assert schedule_document({"every": "1h", "until": date(2099, 1, 8), "task": TASK})["until"] == "2099-01-08"
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,9 @@
 """The fields of a schedule that say when it runs, and its policies for late and overlapping runs."""
 
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from datetime import date
+from datetime import date, datetime
 from difflib import get_close_matches
 from functools import cache, cached_property, lru_cache
 from typing import Annotated, Any, Literal, Self
@@ -15,6 +16,8 @@ from pydantic import (
     Field,
     StringConstraints,
     TypeAdapter,
+    ValidationInfo,
+    WithJsonSchema,
     field_validator,
     model_validator,
 )
@@ -32,6 +35,7 @@ from common.features.schedules.timing import (
     Interval,
     Timing,
     WorkingDays,
+    format_time,
     parse_interval,
     parse_time,
     stored_span,
@@ -89,6 +93,8 @@ def _text_of_number(value: object) -> object:
 
 Days = Annotated[str, BeforeValidator(_text_of_date), AfterValidator(_days)]
 Span = Annotated[str, BeforeValidator(_text_of_number), AfterValidator(stored_span)]
+Bound = Annotated[Instant, WithJsonSchema({"type": "string", "examples": ["2027-01-08", "2027-01-08T18:00+08:00"]})]
+"""The first or last time of a schedule, which may be written as a date."""
 
 
 class Timetable(BaseModel):
@@ -117,8 +123,8 @@ class Timetable(BaseModel):
     on_day_off: Literal["skip", "next", "previous"] | None = Field(
         None, description="with calendar: skip a run on a day off, or move it to the next or previous working day"
     )
-    start: Instant | None = Field(None, alias="from", description="no run before that time")
-    end: Instant | None = Field(None, alias="until", description="no run after that time")
+    start: Bound | None = Field(None, alias="from", description="no run before that time or day")
+    end: Bound | None = Field(None, alias="until", description="no run after that time or day")
     paused: bool | Instant = Field(default=False, description="true, or a time until which it is paused")
 
     @model_validator(mode="before")
@@ -156,6 +162,19 @@ class Timetable(BaseModel):
     @classmethod
     def _known(cls, name: str) -> str:
         return zone_name(name)
+
+    @field_validator("start", "end", mode="before")
+    @classmethod
+    def _in_own_zone(cls, value: object, info: ValidationInfo) -> object:
+        """Read a date, or a time without an offset, in the schedule's time zone. A date includes its whole day."""
+        text = _text_of_date(value)
+        if not isinstance(text, str):
+            return value
+        # The zone is missing if it is invalid, which has its own error.
+        timezone = info.data.get("timezone", "UTC")
+        if info.field_name == "end" and re.fullmatch(r"\d{4}-?\d\d-?\d\d", day := text.strip()):
+            return with_zone(f"{day}T23:59:59", timezone, end=True)
+        return with_zone(text, timezone)
 
     @field_validator("cron")
     @classmethod
@@ -264,6 +283,26 @@ class Timetable(BaseModel):
 def to_utc(text: str) -> str:
     """Convert a time with a time zone to UTC. Raises InvalidSchedule."""
     return READER.checked(Timetable, lambda: TypeAdapter[str](Instant).validate_python(text))
+
+
+def with_zone(text: str, timezone: str, *, end: bool = False) -> str:
+    """Convert a time without an offset from a time zone to UTC. Other text stays, for its reader to check.
+
+    A time that the clocks repeat is the first one or, at the `end` of a period, the second. A time that they skip is
+    the moment of the change, as in schedules.
+    """
+    try:
+        typed = datetime.fromisoformat(text.strip())
+        if typed.tzinfo:
+            return text
+        zone = load_zone(timezone)
+        first, second = (int(typed.replace(tzinfo=zone.info, fold=fold).timestamp()) for fold in (0, 1))
+        is_skipped = second < first
+        if is_skipped:
+            return format_time(zone.steady(second // 60 * 60))
+        return format_time(second if end else first)
+    except (ValueError, OverflowError):
+        return text
 
 
 def zone_name(name: str) -> str:

@@ -11,11 +11,10 @@ from flask import Response, request
 
 from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
-from common.features.schedules.timetable import load_zone, to_utc
+from common.features.schedules.timetable import load_zone, to_utc, with_zone
 from common.service.store_service import StoreService
 from stage5_ops.automation.open_work.console.questions import is_confirmed
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.zones import with_zone
 from stage5_ops.system.pages.schedules import id_of, needless_times, unknown
 
 ENDS = {"from": "T00:00", "until": "T23:59"}

@@ -9,6 +9,7 @@ from common.domain.status import Answer
 from common.features.admission.checks import as_warnings, mistakes_of_task
 from common.features.operations.declarations import role_of
 from common.features.queries.documents import task_document
+from common.features.schedules.timetable import with_zone
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.service.store_service import StoreService
 from stage4_api.api.problems import REFUSED, task_not_found
@@ -18,7 +19,7 @@ from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.setting_rows import TIMES
 from stage5_ops.console.translation import translated
-from stage5_ops.console.zones import named_zone, with_zone
+from stage5_ops.console.zones import named_zone
 from stage5_ops.system.pages.fields import FIELDS, GROUPS, form_values, label_of, submission_of
 
 

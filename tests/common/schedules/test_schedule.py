@@ -27,6 +27,8 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"every": "1h", "except": [f"2027-01-{day:02}" for day in range(1, 31)] * 14}, "400"),
     ({"every": "1h", "from": "2028-01-01T00:00Z", "until": "2027-01-01T00:00Z"}, "before `from`"),
     ({"every": "1h", "until": "tomorrow"}, "2026-11-07T03:00:00Z"),
+    ({"every": "1h", "until": "2027-02-30"}, "until"),
+    ({"every": "1h", "until": "2027-01-08", "timezone": "Europe/Berln"}, "like Europe/Berlin"),
     ({"every": "1h", "paused": "maybe"}, "paused"),
     ({"every": "1h", "jitter": -1}, "jitter"),
     ({"every": "1h", "overlap": "cancel"}, "'replace'"),
@@ -45,6 +47,28 @@ def test_an_invalid_schedule_is_refused_with_advice(said: dict[str, Any], hint: 
     with pytest.raises(InvalidSchedule) as refused:
         Schedule.of({"task": TASK} | said)
     assert hint in str(refused.value)
+
+
+@pytest.mark.parametrize(
+    ("bounds", "days"),
+    [
+        ({"from": "2027-01-07", "until": "2027-01-08"}, ["01-07", "01-08"]),
+        ({"from": "2027-01-08", "until": "2027-01-08"}, ["01-08"]),
+        ({"from": "2027-01-06 23:45", "until": "2027-01-08T23:00"}, ["01-07"]),
+        ({"from": "2027-01-07", "until": "2027-01-08T00:00Z"}, ["01-07"]),
+    ],
+)
+@pytest.mark.parametrize("zone", ["Asia/Shanghai", "Europe/Berlin"])
+def test_from_and_until_are_in_the_zone_of_the_schedule(bounds: dict[str, str], days: list[str], zone: str) -> None:
+    schedule = Schedule.of({"cron": "30 23 * * *", "timezone": zone, "task": TASK} | bounds)
+    times = upcoming(schedule.timing, parse_time("2027-01-01T00:00:00Z"), 5)
+    assert [format_time(time)[5:10] for time in times] == days
+    assert Schedule.of(schedule.document()).document() == schedule.document()
+
+
+def test_a_day_uses_the_zone_in_the_expression() -> None:
+    schedule = Schedule.of({"cron": "CRON_TZ=America/New_York 0 9 * * *", "until": "2027-01-08", "task": TASK})
+    assert schedule.end == "2027-01-09T04:59:59.000Z"
 
 
 PLAIN = Schedule.of({"every": "1h", "task": {"content": "echo é", "retries": 2}}).document()

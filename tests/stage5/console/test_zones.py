@@ -13,7 +13,7 @@ from common.domain.status import Status
 from common.domain.task import Task
 from common.features.audit.entry import AuditQuery
 from common.features.schedules.schedule import Schedule
-from stage5_ops.console.zones import with_zone
+from common.features.schedules.timetable import with_zone
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page

@@ -6,6 +6,7 @@ from contextlib import suppress
 from flask import Response, request
 
 from common.domain.errors import DtsError, Rejected, Unavailable
+from common.features.schedules.timetable import with_zone
 from common.text.phrases import Phrase, id_of, values_of
 from stage5_ops.automation.jobs.console.job_list import all_matches
 from stage5_ops.automation.pause_records.documents import LONGEST_REASON, NewPause, Pause
@@ -15,7 +16,7 @@ from stage5_ops.automation.pauses.console.operations import Selection, StorePaus
 from stage5_ops.automation.pauses.console.schedules import change_schedules
 from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.console.page_request import FlashMessage, PageRequest
-from stage5_ops.console.zones import as_typed, named_zone, with_zone
+from stage5_ops.console.zones import as_typed, named_zone
 
 _PERIOD_REFUSALS = ("pauses.over", "pauses.order", "pauses.begun")
 

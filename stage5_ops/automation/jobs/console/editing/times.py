@@ -18,7 +18,6 @@ from common.text.durations import duration_text
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
-from stage5_ops.console.zones import with_zone
 
 DEFAULTS = {"time": "02:30", "every": "15m", "monthday": "1"}
 RULES = ("except", "calendar", "workday", "onDayOff", "from", "until", "overlap", "catchUp", "jitter", "lateAfter")
@@ -40,10 +39,6 @@ class TimesForm:
         schedule = self._repetition() | self._filled("timezone", *RULES)
         if "except" in schedule:
             schedule["except"] = re.findall(r"[^\s,，]+", schedule["except"])
-        if re.fullmatch(r"\d{4}-\d\d-\d\d", self._texts["until"]):
-            schedule["until"] += " 23:59:59"
-        for name in self._filled("from", "until"):
-            schedule[name] = with_zone(schedule[name], self._texts["timezone"] or "UTC")
         return schedule
 
     def conversions(self) -> list[str]:
