@@ -109,7 +109,7 @@ def _possible_conditions(job: Job) -> set[When]:
         return possible
     possible.add(When.AFTER)
     if job.task:
-        possible.add(When.NEEDS)
+        possible |= {When.NEEDS, When.LARGE_VALUE}
     # A step with its own `onEach` usually means the machine that it runs on.
     if any(
         MACHINE in str(task.http or task.content) and not getattr(task, "on_each", False) for task in job.tasks.values()

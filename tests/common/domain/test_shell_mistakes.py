@@ -22,10 +22,12 @@ def found(content: Any = "true", **fields: Any) -> list[str]:
 def test_arguments_get_a_warning_if_the_command_does_not_read_them() -> None:
     for content in ("./clean.sh", 'cd "$HOME"\n./clean.sh', "find . -delete"):
         assert found(content, args=["-n"]) == ["args"], content
-    for content in (". ./clean.sh", 'eval "$CMD"', "awk '{print $1}' f", "#!/bin/bash\n./clean.sh"):
+    for content in ("awk '{print $1}' f", "#!/bin/bash\n./clean.sh"):
         assert found(content, args=["-n"]) == ["args"], content
     for right in ('./a "$@"', """echo "it's ${1}" """, "for f; do rm $f; done", "#!/usr/bin/perl\nprint", ["./a"]):
         assert found(right, args=["-n"]) == [], right
+    for may_read in (". ./clean.sh", 'eval "$CMD"'):
+        assert found(may_read, args=["-n"]) == [], may_read
 
 
 @pytest.mark.parametrize(
@@ -175,9 +177,8 @@ def test_a_list_gets_the_checks_of_a_text() -> None:
         {"content": "ssh app1 docker run -d web"},
         {"content": ["docker", "run", "web"]},
         {"content": "curl x?a=1&b=2"},
-        {"content": "echo \u201chello\u201d"},
+        {"content": "rm \u201cmy file\u201d"},
         {"content": "echo $PARAM_OTHER"},
-        {"content": "echo $TASK_SCHEDULED_AT"},
         {"content": "echo $RD_JOB_ID"},
         {"content": "render '{{ day }}'"},
         {"content": "./clean.sh", "args": ["-n"]},
@@ -196,12 +197,7 @@ def test_the_comment_that_a_warning_names_turns_it_off(task: dict[str, Any]) -> 
     assert len(warnings(f"# dts: ignore[timeout]\n{script}")) == 1
 
 
-@pytest.mark.parametrize("comment", ["# dts: ignore[backgrond]", "# dts: ignore", "#dts:ignore[args, Args]"])
-def test_a_comment_without_a_known_kind_gets_a_warning(comment: str) -> None:
-    assert found(f"true {comment}") == ["dts:"]
-
-
 def test_the_manual_lists_each_kind() -> None:
     page = (ROOT / "docs/reference/task-rules.md").read_text()
-    section = page.partition("## Warnings about a script")[2].partition("\n## ")[0]
+    section = page.partition("## Text that is meant")[2].partition("\n## ")[0]
     assert re.findall(r"^\| `(.+?)`", section, re.MULTILINE) == list(Kind)

@@ -1,4 +1,4 @@
-"""A timetable that probably means other times keeps its times, and its warning has the spelling that was meant."""
+"""A stored timetable with a mistake keeps its times, and the message has the spelling that was meant."""
 
 import re
 from datetime import datetime

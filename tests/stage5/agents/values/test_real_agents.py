@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import Rejected
 from tests.stage5.agents.joined.servers import Site
 
 pytestmark = pytest.mark.long
@@ -41,15 +42,9 @@ def test_values_of_4_mb_go_from_step_to_step(site: Site) -> None:
     assert site.dts("get", "values.wrap").stdout.count("MiB: dts get --json") == 2
 
 
-def test_a_command_that_fails_because_it_lacks_returns_is_told_so(site: Site) -> None:
-    with site.client() as client:
-        client.submit_workflow(
-            {"a": {"content": 'echo 1 > "$TASK_RETURN"'}, "b": {"content": 'echo 1 > "$TASK_RETURN"; true'}},
-            "no-returns",
-        )
-        client.wait_for_workflow("no-returns", 120)
-    assert "only for a task with `returns`" in site.request("GET", "/api/v1/tasks/no-returns.a").json()["error"]
-    assert site.request("GET", "/api/v1/tasks/no-returns.b").json()["error"].startswith("warning: $TASK_RETURN")
+def test_a_command_that_writes_a_value_without_returns_is_refused(site: Site) -> None:
+    with site.client() as client, pytest.raises(Rejected, match="only for a task with `returns`"):
+        client.submit_workflow({"a": {"content": 'echo 1 > "$TASK_RETURN"; true'}})
 
 
 def test_only_the_masked_parts_of_a_value_are_refused(site: Site) -> None:

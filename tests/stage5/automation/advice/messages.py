@@ -219,7 +219,6 @@ STEPS = [
     Case("workflow.job-labels", "workflow: {tasks: {b: {job: j, labels: {a: b}, «→§2»}}}", has(f"{STEP}.onEach", True)),
 ]
 SCRIPTS = [
-    Case("effect.long-wait", script("sleep 7200") + "  «→§2»", has("task.timeout", 3 * 3600)),
     Case("shell.ignore", script("echo a$TASK_SHARD «→§3»"), prints("a")),
     Case(
         "shell.ignore-list",
@@ -230,22 +229,11 @@ SCRIPTS = [
     Case("shell.env-same", task("«env: {PW: $PW}→§1: {PW: db}»"), has("task.secrets.PW", "db")),
     Case("variable.submits", script("test $TASK_API_TOKEN") + "  «→§2»", has("task.submits", True)),
     Case("variable.parameter", "every: 1m\n" + script("echo $PARAM_A") + "  «→§2: {PARAM_A: b}»", prints("b")),
-    Case("effect.flock", script("«flock -n $0 →»echo a") + "«→  §1: {sync: 1}»", has("task.limits.sync", 1)),
     Case("variable.returns", script("echo a > $TASK_RETURN") + "«→  §1: text»", has("task.returns", "text")),
-    Case(
-        "job.nul-lines",
-        script("«find -print0→§2» > $TASK_RETURN; cat $TASK_RETURN") + "  returns: lines",
-        prints(".\n./value", TASK_RETURN="value"),
-    ),
     Case(
         "effect.boolean-test",
         "params: {dry: {type: boolean}}\n" + script('«[ -n "$PARAM_DRY" ]→§3» || echo real'),
         prints("real", PARAM_DRY="false"),
-    ),
-    Case(
-        "job.scheduled-at",
-        "«→§1»\n" + script("echo $«TASK_SCHEDULED_AT→PARAM_DAY»"),
-        has("params.day.default", "today"),
     ),
     Case(
         "job.list-split",
@@ -258,21 +246,19 @@ CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 ELSEWHERE = {
     "effect.many-not-undone": "stage5/automation/jobs/flows/test_unseen_failures.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
-    "effect.late-steps": "stage5/automation/apply/test_assumed.py",
-    "effect.late-task": "stage5/automation/apply/test_assumed.py",
     "effect.null-timeout": "stage5/automation/apply/test_assumed.py",
     "flow.withheld": "stage5/automation/jobs/flows/test_values_of_jobs.py",
     "follower.pass-day": "stage5/automation/followers/test_days.py",
     "follower.set-zone": "stage5/automation/followers/test_days.py",
     "http.number": "stage5/automation/jobs/flows/test_http_steps.py",
     "items-no-list": "stage5/automation/jobs/flows/test_for_each.py",
+    "job.scheduled-at": "stage5/automation/jobs/references/test_runs_by_hand.py",
     "nested.untrusted": "stage5/access/trust/test_protected_jobs.py",
     "once.on-each": "stage5/automation/once/test_steps.py",
     "reference.boolean": "stage5/automation/jobs/flows/test_resolver.py",
     "repeat.advice": "stage5/automation/open_work/test_warnings.py",
     "run-warning.overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
     "run-warning.retry-overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
-    "schedule.assumed-zone": "stage5/automation/apply/test_assumed.py",
     "shell.args-append": "stage5/automation/apply/test_every_way.py",
     "shell.args-dropped": "common/executors/test_observed.py",
     "shell.args-list": "stage5/automation/apply/test_every_way.py",

@@ -1,4 +1,4 @@
-"""`dts apply` warns where a task would not get the value of a parameter."""
+"""`dts apply` names the line where a task would not get the value of a parameter."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ HEAD = "jobId: a\nparams: {db: {}, user: {}}\n"
 def warnings(text: str) -> list[str]:
     found, errors = read_files([AppliedFile(name="f", text=text)])
     assert not errors
-    return [warning for one in found.values() for warning in one.warnings({})]
+    return [warning for one in found.values() for warning in map(one.warning, one.mistakes())]
 
 
 @pytest.mark.parametrize(
@@ -35,13 +35,14 @@ def warnings(text: str) -> list[str]:
         ("task:\n  content: echo $PARAM_USRE", 4, "did you mean PARAM_USER?"),
         ("task:\n  content: echo $PARAM_COUNTRY_CODE", 4, "add it to `params`"),
         ("task:\n  content: dump --db=$db", 4, "did you mean PARAM_DB?"),
+        ("task:\n  content: . venv/bin/activate; rm -r /data/$PARAM_USRE", 4, "did you mean PARAM_USER?"),
+        ("task:\n  content: dump '{{ db }}'", 4, "plain text"),
         ("task:\n  content: echo '$PARAM_DB'", 4, "use double quotes"),
         ("task:\n  content: echo ${{ params.db }}", 4, "plain text"),
         ("task:\n  content: echo 'use @option.db@'", 4, "@option.db@ is passed as plain text"),
         ("task:\n  content: [dump, '${option.db}']", 4, "${option.db} is passed as plain text"),
         ('task:\n  content: dump "$RD_OPTION_DB"', 4, "set RD_OPTION_DB; did you mean PARAM_DB?"),
         ("task:\n  type: PYTHON\n  content: os.getenv('PARAM_db')", 5, "did you mean PARAM_DB?"),
-        ('task:\n  content: find . -print0 > "$TASK_RETURN"\n  returns: lines', 4, "fails on NUL"),
         ("task: {content: x}\nafter: {job: b, params: {db: '${{ steps.s.outputs.x }}', user: u}}", 4, "{task: s}"),
         ("task:\n  content: shop.tasks:nightly", 4, "add `type: CALL`"),
         ("workflow:\n  tasks:\n    b: {job: b, params: {db: $PARAM_DB}}", 5, "write {from: NAME}"),
@@ -65,6 +66,21 @@ def test_a_mistake_is_named_with_its_line(text: str, line: int, message: str) ->
         "PARAM_X=1; for db in a b; do echo $db $PARAM_X; done",
         "|\n    # $PARAM_OLD\n    cat <<END\n    '$PARAM_DB'\n    END",
         "echo $PARAM_X\n  env: {PARAM_X: a}",
+        "echo '{{ x }}'",
+        "docker inspect -f '{{.Id}}' web",
+        "echo ${PARAM_X:-default} ${PARAM_Y:-} ${TASK_SHARD:-0}",
+        'test -z "$PARAM_X" || echo "$PARAM_X"',
+        'sed "s/{{db}}/$PARAM_DB/" a.sql',
+        "envsubst '$PARAM_DB' < a.sql",
+        "[envsubst, $PARAM_DB]",
+        'echo "$(psql -c "select \'$PARAM_DB\'")"',
+        "awk -v db=shop '{print $db}' f; perl -e 'print $user'",
+        ". ./settings; dump $DB $PARAM_FROM_SETTINGS",
+        "[jq, --arg, param_x, a, $param_x]",
+        "[notify, 'prices are in $USD']",
+        "m:f\n  type: CALL\n  kwargs: {subject: 'Report of {{ db }}', labels: {job: db}}",
+        "echo \u201chello\u201d",
+        "sleep 7200; flock $0 true # dts: ignore[timeout]",
     ],
 )
 def test_a_correct_script_gets_no_warning(content: str) -> None:
@@ -84,7 +100,7 @@ CALL = "type: CALL\n      content: m:f\n      "
     [
         ("params: {tag: {step: build}}", "{task: build}"),
         ("params: {tag: {Task: build, at: /tag}}", "{task: build}"),
-        ("params: {tag: {output: build}}", "{task: build}"),
+        ("params: {tag: {fromOutput: build}}", "{task: build}"),
         ("params: {tag: {param: db}}", "{from: db}"),
         ("params: {tag: [{task: build}]}", "{task: build}"),
         ("params: {tag: {image: {task: build}}}", "{task: build}"),

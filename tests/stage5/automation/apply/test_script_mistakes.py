@@ -1,4 +1,4 @@
-"""`dts apply` warns of scripts that were copied from Rundeck word for word."""
+"""`dts apply` refuses scripts that were copied from Rundeck word for word."""
 
 import pytest
 

@@ -58,7 +58,7 @@ JOB: list[Warned | Counts] = [
     Refused("after", {"after": ["a", "b"]}, "the one job", {"after": {"job": "a"}}),
     Warned("lateAfter", {"lateAfter": 60, **task(lateAfter=90)}, "no effect", {"lateAfter": 60, **step(lateAfter=30)}),
     Refused("notify", {**THIRD_FAILURE, **task(notify="mailto:b@example.com")}, "in one place", THIRD_FAILURE),
-    Warned("hook", {**THIRD_FAILURE, **step(), "hook": {"secret": "a"}}, "count together", {"hook": {"secret": "a"}}),
+    Counts("hook", "it adds a way to start the job"),
     Refused("approval", task(approval=True), "beside `task`", step(approval=True)),
     Counts("oneAtATime", "the runs of any job can overlap"),
     Counts("repair", "it decides which failures stay open, for any job"),

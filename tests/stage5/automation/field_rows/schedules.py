@@ -33,7 +33,6 @@ SCHEDULE: list[Warned | Counts] = [
     Refused("offset", {"offset": "1h"}, "only be used with `every`", {"every": "1d", "offset": "1h"}),
     Warned("offset", {"every": "1h", "offset": "90m"}, "offset: 30m", {"every": "1h", "offset": "30m"}),
     Warned("timezone", {"timezone": "EST"}, "America/New_York", {"timezone": "America/Panama"}),
-    Warned("timezone", {"timezone": "Etc/GMT+2"}, "UTC-2", {"timezone": "Etc/GMT+0"}),
     Counts("overlap", "each time that it skips or replaces is in the history, with the reason"),
     Warned("catchUp", {"catchUp": "all", "startByNext": True}, "catchUp: last", {"startByNext": True}),
     Refused("jitter", {"jitter": 60, **task(startWithin=60)}, "less than startWithin", {"jitter": 60}),

@@ -13,7 +13,7 @@ Fields = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Warned:
-    """The fields `wrong` get a warning that contains `text`. The fields `right` get none."""
+    """A check finds a Mistake or Advice with `text` in the fields `wrong`, and nothing in the fields `right`."""
 
     field: str
     wrong: Fields
@@ -22,7 +22,7 @@ class Warned:
 
 
 class Refused(Warned):
-    """Like Warned, but the fields `wrong` raise an error."""
+    """Like Warned, but already the model raises an error for the fields `wrong`."""
 
 
 @dataclass(frozen=True)

@@ -26,10 +26,8 @@ def check_receiver(fields: Fields) -> Iterable[Mistake]:
 TASK: list[Warned | Counts] = [
     Counts("name", "it is only shown"),
     Counts("type", "a type that no agent runs is reported at the submission"),
-    Warned("content", {"content": 'set -e\nflock -n "$0" sync'}, "`limits`", {"content": 'flock /run/a "$0"'}),
     Refused("args", {"args": [{"a": 1}]}, "must be text", {**CALL, "args": [{"a": 1}]}),
-    Warned("args", {"content": "./clean.sh", "args": ["-n"]}, "as a list", {"content": ["./clean.sh", "-n"]}),
-    Warned("args", {"content": ". ./clean.sh", "args": ["-n"]}, "as a list", {"content": 'ls "$@"', "args": ["-n"]}),
+    Warned("args", {"content": "./clean.sh", "args": ["-n"]}, "as the list", {"content": ["./clean.sh", "-n"]}),
     Warned("env", {"env": {"PATH": "~/bin:$PATH"}}, "stay plain text", {"env": {"PATH": "/opt/bin"}}),
     Refused("http", {"http": {"url": "http://a"}}, "give one", {"content": "", "http": {"url": "http://a"}}),
     Refused("kwargs", {"kwargs": {"a": 1}}, "only CALL", {**CALL, "kwargs": {"a": 1}}),

@@ -7,6 +7,7 @@ import fakeredis.commands_mixins.server_mixin as fake_server
 import pytest
 
 from common.clock import SystemClock
+from common.domain.errors import InvalidJob
 from common.domain.term import Term
 from common.features.schedules.runs import BACKFILL, PendingRun
 from common.features.schedules.schedule import Schedule
@@ -144,14 +145,6 @@ def test_a_follower_that_owes_each_day_needs_a_job_with_a_date(office: Office) -
     assert office.put("stock", stock | {"params": DAY, "after": {"job": "sync", "params": SAME_DAY}}) == []
 
 
-def test_a_follower_with_once_needs_the_date_of_the_job_before_it(office: Office) -> None:
-    office.put("pay", payout("0 2 * * *"))
-    mail = {"task": TASK, "params": DAY, "once": ["day"]}
-    (warning,) = office.put("mail", mail | {"after": {"job": "pay"}})
-    assert "it does not get its date from pay" in warning
-    assert office.put("mail", mail | {"after": {"job": "pay", "params": SAME_DAY}}) == []
-
-
 def test_once_warns_of_a_renamed_parameter_but_not_of_a_new_one(office: Office) -> None:
     office.put("pay", payout("0 2 * * *", once=["day"]))
     office.work_until(2)
@@ -196,10 +189,13 @@ def test_a_schedule_that_moves_out_of_its_job_warns_of_a_repeated_day(office: Of
     assert warning.message.startswith(f"the schedule new will run for {TODAY} a second time")
 
 
-def test_once_without_a_moving_date_would_run_only_once(office: Office) -> None:
-    (warning,) = office.put("pay", payout("0 2 * * *", once=["region"], params=REGIONS))
+def test_once_without_a_moving_date_is_refused_unless_the_schedule_ends(office: Office) -> None:
+    job = payout("0 2 * * *", once=["region"], params=REGIONS)
+    with pytest.raises(InvalidJob, match="names no date that the schedule moves"):
+        office.put("pay", job)
 
-    assert warning.startswith("once: it names no date that the schedule pay moves")
+    job["schedule"] |= {"until": "2090-01-01T00:00:00Z"}
+    assert office.put("pay", job) == []
 
 
 @pytest.mark.parametrize(

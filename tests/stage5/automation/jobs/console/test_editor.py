@@ -218,7 +218,7 @@ def test_the_type_of_a_plug_in_and_a_label_from_a_parameter_get_no_warning(
 def test_a_preview_shows_form_graph_and_times_and_stores_nothing(browser: Browser, backend: ConsoleBackend) -> None:
     text = """jobId: ship
 params: {share: {type: number, default: 0.5, title: <b>Share}}
-workflow: {tasks: {build: {content: make}, push: {content: echo $PARAM_SHAR, needs: build}}}
+workflow: {tasks: {build: {content: make}, push: {content: docker run app, needs: build}}}
 schedule: {cron: 30 2 * * *}"""
     before = set(backend.redis.keys())
     page = browser.post("/new-job/preview", text=text).text

@@ -71,7 +71,7 @@ def test_an_untouched_form_changes_nothing(browser: Browser, backend: ConsoleBac
     [
         (RELEASE, "several steps"),
         (
-            {"task": TASK | {"retryDelay": 90, "delay": 5, "maxRetryDelay": 600, "startWithin": 60}, "lateAfter": 90},
+            {"task": TASK | {"retries": 1, "retryDelay": 90, "delay": 5, "maxRetryDelay": 600}, "lateAfter": 90},
             "task.retryDelay",
         ),
         ({"task": {"content": ["ls", "-l"]}}, ": task.content."),

@@ -5,10 +5,11 @@ from typing import Any
 import pytest
 
 from common.domain.attempt import Attempt
+from common.domain.errors import Rejected
+from common.domain.task import Submission
+from common.features.admission.variable_mistakes import relies_on
 from common.store.assign import Assignment
 from common.store.leases import Leases
-from stage5_ops.automation.jobs.mistakes import mistakes_in
-from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.references.conftest import System
 
 pytestmark = pytest.mark.long
@@ -163,35 +164,36 @@ def test_two_schedules_with_different_parameters_get_no_warning(system: System) 
 
 
 @both_kinds
-def test_only_a_run_without_a_scheduled_time_is_warned_of_reading_it(system: System, kind: str) -> None:
+def test_only_a_run_without_a_scheduled_time_is_refused_for_reading_it(system: System, kind: str) -> None:
     put(system, kind, UNGUARDED, oneAtATime=False)
     system.leader.all_due("01:00")
-    assert warnings(system, FIRST) == []
-    run = by_hand(system)
-    (warning,) = warnings(system, run)
-    assert "TASK_SCHEDULED_AT, which is empty" in warning
-    cancel(system, run)
-    retry(system, run)
-    assert warnings(system, run) == [warning]
+    with pytest.raises(Rejected, match="TASK_SCHEDULED_AT, which is empty"):
+        by_hand(system)
+    assert system.runs("backup") == [FIRST]
+
+    cancel(system, FIRST)
+    retry(system, FIRST)
+    cancel(system, FIRST)
+    assert system.service.run_schedule("backup", "ann").answer.done
 
 
 def test_a_step_that_names_the_job_has_the_time_only_in_a_scheduled_workflow(system: System) -> None:
     put(system, content=UNGUARDED, schedule=None)
     steps = {"a": {"job": "backup"}}
-    system.submit(steps)
+    with pytest.raises(Rejected, match="the job backup reads TASK_SCHEDULED_AT"):
+        system.submit(steps)
     system.put_schedule(workflow={"tasks": steps})
     system.leader.all_due("01:00")
-    assert "TASK_SCHEDULED_AT" in warnings(system, "w")[0]
     assert warnings(system, "sales.20270301T010000Z") == []
 
 
 @pytest.mark.parametrize(
-    ("script", "warned"),
+    ("script", "needs_time"),
     [
         ("ls /data/${VAR%T*}", True),
         ('day=$(date -d "$VAR" +%F); [ -n "$day" ]', True),
         ("ls /data/${VAR:0:10}", True),
-        ("ls /data/${VAR:-}", True),
+        ("ls /data/${VAR:-}", False),
         ("echo ${VAR:-by hand}; ls /data/$VAR", True),
         ('[ -d "/data/$VAR" ] && ls', True),
         (': "${VAR:?}"; ls /data/${VAR%T*}', False),
@@ -201,12 +203,11 @@ def test_a_step_that_names_the_job_has_the_time_only_in_a_scheduled_workflow(sys
         ('day="${VAR%T*}"; test -n "$day" && ls /data/$day', False),
         ("day=${VAR%T*}; day=${day:-$(date +%F)}", False),
         ("# not $VAR\necho $VAR_OTHER", False),
-        ("import os; print(os.environ.get('VAR', '')[:10])", True),
-        ("import os; print(os.environ['VAR'])", False),
+        ("import os; print(os.environ.get('VAR', '')[:10])", False),
+        ("import os; print(os.environ['VAR'])", True),
         ("import os\nat = os.getenv('VAR')\nif at: print(at)", False),
     ],
 )
-def test_a_job_that_reads_the_time_unguarded_is_stored_with_a_warning(script: str, warned: bool) -> None:
+def test_a_script_needs_the_time_unless_it_tests_it_or_has_a_default(script: str, needs_time: bool) -> None:
     task = {"content": script.replace("VAR", "TASK_SCHEDULED_AT"), "type": "PYTHON" if "import" in script else "SHELL"}
-    found = [mistake.message for mistake in mistakes_in(Job.of({"task": task}))]
-    assert any("`params: {day: {type: date, default: today}}`" in message for message in found) == warned
+    assert relies_on(Submission.of(**task), "TASK_SCHEDULED_AT") == needs_time
