@@ -8,7 +8,7 @@ from typing import Any
 
 from dts_client.errors import InvalidTask, MistakeWarning
 
-_LIBRARIES = ("dts_client.", "common.features.", "common.service.", "django.", "django_tasks.")
+_LIBRARIES = ("dts_client.", "common.client.", "common.features.", "common.service.", "django.", "django_tasks.")
 _COMMANDS = ("dts_tools.", "stage5_ops.")
 """They print the warnings themselves."""
 _warned: set[tuple[str, int, str]] = set()

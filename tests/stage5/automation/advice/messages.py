@@ -135,11 +135,6 @@ FIELDS = [
     ),
     Case("field.rate-as-limit", task("«limits→§2»: {bank: 9/s}"), has("task.rates.bank", "9/s")),
     Case("effect.job-zone", "«timezone: Asia/Tokyo→»\ntask: {content: echo $TZ, «→§2»}", prints("Asia/Tokyo")),
-    Case(
-        "effect.notify-missed",
-        "after: {job: a}\n" + task("notify: {url: 'mailto:a@example.com', on: «missed→§1»}"),
-        has("task.notify.on", ["failed"]),
-    ),
     Case("effect.password", "«params: {password: {}}→»\n" + task("«→§1: {PW: db}»"), has("task.secrets.PW", "db")),
     Case("field.returns-json", f"task: {{{FUNCTION}, returns: «text→§1»}}", has("task.returns", "json")),
     Case("job.after-fields", "«after: build→§1»" + TASK, has("after.job", "build")),
@@ -246,6 +241,7 @@ CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 ELSEWHERE = {
     "effect.many-not-undone": "stage5/automation/jobs/flows/test_unseen_failures.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
+    "effect.notify-missed": "stage5/automation/field_rows/tasks.py",
     "effect.null-timeout": "stage5/automation/apply/test_assumed.py",
     "flow.withheld": "stage5/automation/jobs/flows/test_values_of_jobs.py",
     "follower.pass-day": "stage5/automation/followers/test_days.py",

@@ -27,6 +27,7 @@ TASK: list[Warned | Counts] = [
     Counts("name", "it is only shown"),
     Counts("type", "a type that no agent runs is reported at the submission"),
     Refused("args", {"args": [{"a": 1}]}, "must be text", {**CALL, "args": [{"a": 1}]}),
+    Warned("content", {"content": "curl x?a=1&b=2"}, "in the background", {"content": "curl 'x?a=1&b=2'"}),
     Warned("args", {"content": "./clean.sh", "args": ["-n"]}, "as the list", {"content": ["./clean.sh", "-n"]}),
     Warned("env", {"env": {"PATH": "~/bin:$PATH"}}, "stay plain text", {"env": {"PATH": "/opt/bin"}}),
     Refused("http", {"http": {"url": "http://a"}}, "give one", {"content": "", "http": {"url": "http://a"}}),
