@@ -11,6 +11,7 @@ from codecs import getincrementaldecoder
 from typing import NamedTuple
 
 from common.text.error_line import SEARCHED, error_line, quoted_lines
+from dts_client.text import encoding_of_parts
 
 _TRUNCATION_MARKER = re.compile(rb"\n(?:\.\.\.|\xe2\x80\xa6) ([\d,]+) bytes cut by dts (?:\.\.\.|\xe2\x80\xa6)\n")
 """Stored logs can also have the mark with an ellipsis in place of the three dots."""
@@ -147,14 +148,14 @@ class TaskOutput:
     def excerpt(self, encoding: str = "") -> str:
         """Return up to about 4 KiB of the output as text. Of a longer output, the middle is replaced with a marker.
 
-        The excerpt then has the first KiB and the last three. An empty `encoding` means UTF-8. Invalid bytes are
-        replaced.
+        The excerpt then has the first KiB and the last three. An empty `encoding` means the byte order mark, or else
+        UTF-8. Invalid bytes are replaced.
         """
-        encoding = encoding or "utf-8"
         with self._lock:
+            encoding = self._encoding_or_utf8(encoding)
             is_short = self._tail is None and self._total <= EXCERPT_HEAD
             if is_short:
-                return self._excerpt_start.decode(encoding, "replace")
+                return decoded_part(bytes(self._excerpt_start), encoding, last=True)[0]
             # A log that exceeds its size limit is kept as: head, dropped bytes, tail.
             # The excerpt is smaller still: the `beginning` and the `end` of what is kept.
             dropped_bytes, tail = self._read_tail()
@@ -165,11 +166,11 @@ class TaskOutput:
         if fits_in_excerpt:
             # The beginning and the end may share bytes, which must appear only once.
             overlap = max(0, len(beginning) + len(end) - kept_bytes)
-            return (beginning + end[overlap:]).decode(encoding, "replace")
+            return decoded_part(beginning + end[overlap:], encoding, last=True)[0]
         beginning = _trim_partial_end(beginning)
-        end = _trim_partial_start(end)
+        end = from_character_start(end, kept_bytes + dropped_bytes - len(end), encoding)
         marker = truncation_marker(kept_bytes + dropped_bytes - len(beginning) - len(end))
-        return beginning.decode(encoding, "replace") + marker + end.decode(encoding, "replace")
+        return decoded_part(beginning, encoding, last=True)[0] + marker + end.decode(encoding, "replace")
 
     def failure_excerpt(self, encoding: str = "") -> str:
         """Return an excerpt that also has the lines that `error_line` quotes, even above a long stack trace.
@@ -179,11 +180,11 @@ class TaskOutput:
         excerpt = self.excerpt(encoding)
         if self._total <= EXCERPT_HEAD + EXCERPT_TAIL:
             return excerpt
+        encoding = self._encoding_or_utf8(encoding)
         # The search splits lines at the byte of a newline, which would cut the characters of these encodings.
         is_utf_16_or_32 = _encode_without_bom("\n", encoding) != b"\n"
         if is_utf_16_or_32:
             return excerpt
-        encoding = encoding or "utf-8"
         lines = self._last_lines()
         texts = [line.decode(encoding, "replace") for line in lines]
         indexes = sorted(set(quoted_lines(texts)))
@@ -191,6 +192,9 @@ class TaskOutput:
         if not missing or error_line("\n".join(texts)) == error_line(excerpt):
             return excerpt
         return self._excerpt_with(lines, missing).decode(encoding, "replace")
+
+    def _encoding_or_utf8(self, declared: str) -> str:
+        return encoding_of_parts(bytes(self._excerpt_start[:4]), declared) or "utf-8"
 
     def _excerpt_with(self, lines: list[bytes], indexes: list[int]) -> bytes:
         """Return the beginning, the chosen ones of the last `lines`, and the end, with marks between them."""
@@ -275,7 +279,7 @@ class TaskOutput:
         partial_length = len(raw) - len(_trim_partial_start(raw))
         cut = lost + partial_length
         # The mark must not shift the characters of UTF-16 and UTF-32. So cut more bytes until the tail is aligned.
-        code_unit = len(_encode_without_bom("\n", self._encoding))
+        code_unit = len(_encode_without_bom("\n", self._encoding_or_utf8(self._encoding)))
         while (len(truncation_marker(cut)) - cut) % code_unit:
             cut += 1
         return cut, raw[cut - lost :]
@@ -356,6 +360,12 @@ def _trim_partial_start(raw: bytes) -> bytes:
             break
         start += 1
     return raw[start:]
+
+
+def from_character_start(data: bytes, position: int, encoding: str = "") -> bytes:
+    """Remove the rest of a character from output that begins at this position."""
+    code_unit = len(_encode_without_bom("\n", encoding))
+    return data[-position % code_unit :] if code_unit > 1 else _trim_partial_start(data)
 
 
 def truncation_marker(count: int) -> str:
@@ -441,7 +451,8 @@ def is_complete(excerpt: str, size: int, limit: int) -> bool:
 def decoded_part(data: bytes, encoding: str = "", *, last: bool) -> tuple[str, int]:
     """Decode a part of a log; return the text and the number of decoded bytes. '' means UTF-8. Bad bytes are replaced.
 
-    An incomplete character at the end is left for the next part, unless this is the `last`.
+    An incomplete character at the end is left for the next part, unless this is the `last`. A big-endian log needs
+    the `encoding` from `encoding_of_parts`.
     """
     if encoding in ("utf-16", "utf-32"):
         # Only the first part has a byte order mark, and these decoders refuse a part without one.
@@ -450,6 +461,8 @@ def decoded_part(data: bytes, encoding: str = "", *, last: bool) -> tuple[str, i
             encoding += "-le"
     decoder = getincrementaldecoder(encoding or "utf-8")("replace")
     text = decoder.decode(data, last)
+    if encoding.endswith("-be"):
+        text = text.removeprefix("\ufeff")
     undecoded, _ = decoder.getstate()
     return text, len(data) - len(undecoded)
 

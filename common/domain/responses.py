@@ -43,7 +43,7 @@ class LogPage:
     lost: int = 0
     """In the last part: how many bytes were not kept, because the output exceeded its limit."""
     encoding: str = ""
-    """The task's `output_encoding`."""
+    """The task's `output_encoding`, or else the encoding that the output's byte order mark names."""
     tail: int | None = field(default=None, kw_only=True)
     """Set at the end of a running attempt's full head, and in its live tail: the position after its newest byte.
 

@@ -363,7 +363,7 @@ class ReadLog(BaseModel):
         65_536, description="about how many bytes to return"
     )
     encoding: Encoding = Field(
-        "", description="the output's encoding, like gbk; by default the task's outputEncoding, or UTF-8"
+        "", description="the output's encoding, like gbk; by default outputEncoding, the byte order mark, or UTF-8"
     )
 
 

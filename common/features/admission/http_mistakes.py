@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 
 from common.domain.task import TaskSpec
-from common.features.admission.mistake import Mistake, Path
+from common.features.admission.mistake import Advice, Mistake, Path
 from common.features.admission.variable_mistakes import why_not_set
 from common.features.admission.variables import VARIABLES, When
 from common.features.stage5.http_call import HttpCall, texts_in, values_in
@@ -13,6 +13,8 @@ from common.features.stage5.jobs.parameter_names import variable_of
 from common.text.passwords import is_password_header
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE, meant_variable, parameter_in, unfilled_in, variables_in
+
+_GRAPHQL = re.compile(r"\s*(query\b|mutation\b|\{\s*\w+\s*[({])")
 
 
 def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: Collection[str]) -> Iterator[Mistake]:
@@ -22,11 +24,13 @@ def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: 
     parameters = {*of_job, *task.kwargs, *getattr(task, "param_names", ())}
     own = {*map(variable_of, parameters), *task.env, *task.secrets, *task.secret_files}
     known = own | VARIABLES.keys()
+    graphql = _graphql_names(task.http)
     for place, text in texts_in(task.http, path):
-        # Any name may be a secret that a child inherits. If it is not, the run gets the warning.
+        # Any name may be a secret that a child inherits. If it is not, the call fails before it is sent.
         inherited = variables_in(text) if When.CHILD in around else []
         for written in unfilled_in(text, known.union(inherited) if inherited else known):
-            yield Mistake(place, "", _why_unfilled(written[:80], known))
+            if written not in graphql:
+                yield from _unfilled(place, written[:80], known)
         for name in variables_in(text):
             if name in task.secret_files:
                 english = "${} is the path of a file; to send the secret itself, move it to `secrets`"
@@ -51,19 +55,42 @@ def _passwords(path: Path, call: HttpCall) -> Iterator[Mistake]:
     for name, value in call.get("headers", {}).items():
         if is_password_header(name, value):
             english = "every viewer can read this value; keep it in `secrets`, and write its variable here"
-            yield Mistake((*path, "headers", name), "", phrase("http.password", english))
+            yield Advice((*path, "headers", name), "", phrase("http.password", english))
 
 
-def _why_unfilled(written: str, known: Collection[str]) -> str:
+def _graphql_names(call: HttpCall) -> set[str]:
+    """Return the variables and fields in a GraphQL query, like `$id` and `{id}`. A parameter may have the same name."""
+    body = call.get("json")
+    query = body.get("query") if isinstance(body, dict) else None
+    if not isinstance(query, str) or not _GRAPHQL.match(query):
+        return set()
+    return {*re.findall(r"(\$[a-z]\w*)\s*:", query), *re.findall(r"\{\w+\}", query)}
+
+
+def _unfilled(place: Path, written: str, known: Collection[str]) -> Iterator[Mistake]:
+    """Yield what is wrong with a text that looks like a variable, but is none of the task's."""
+    name = "".join(variables_in(written)) if VARIABLE.fullmatch(written) else ""
+    if meant := _meant_by(written, known):
+        why = phrase("http.unfilled-near", "{} is sent as plain text; write `{}`", written, f"${{{meant}}}")
+        yield Mistake(place, "", why)
+    elif name.isupper() and not name.startswith(("PARAM_", "TASK_")):
+        english = "the call fails unless its agent passes on {}; add that variable to `secrets` or `env`"
+        yield Advice(place, "", phrase("http.no-variable", english, written))
+    elif name.isupper() or written != f"${name}":
+        english = (
+            "{} is not filled in; only $NAME is, from the task's parameters, `env` and `secrets`. "
+            "To send this very text, put it into a variable of `env`"
+        )
+        yield Mistake(place, "", phrase("http.unfilled", english, written))
+
+
+def _meant_by(written: str, known: Collection[str]) -> str:
+    """Return the variable that a text like {{ day }} or $PARAM_DYA stands for, or ''."""
     for word in re.findall(r"\w+", written):
         similar = get_close_matches(word.upper(), known, n=1, cutoff=0.85)
         if meant := meant_variable(word, known) or "".join(similar):
-            return phrase("http.unfilled-near", "{} is sent as plain text; write `{}`", written, f"${{{meant}}}")
-    if VARIABLE.fullmatch(written):
-        english = "{} is not filled in, because the task has no such variable; add it to `secrets` or `env`"
-        return phrase("http.no-variable", english, written)
-    english = "{} is sent as plain text; only $NAME is filled in, from the task's parameters, `env` and `secrets`"
-    return phrase("http.unfilled", english, written)
+            return meant
+    return ""
 
 
 def _plain_objects(path: Path, call: HttpCall, parameters: Collection[str]) -> Iterator[Mistake]:

@@ -19,6 +19,7 @@ from common.text.syntax.arguments import (
     how_to_pass_arguments,
     is_one_word,
 )
+from common.text.syntax.call_variables import variables_in
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
 from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
@@ -64,7 +65,7 @@ def _env_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
                 "and start the agent with DTS_ENV_PASSTHROUGH={0}. For a password, use `secrets`"
             )
             why = phrase("shell.env-same", english, name)
-        elif not name.endswith(("PS4", "_COMMAND", "_CMD")) and (written := unexpanded(value)):
+        elif (written := unexpanded(value)) and not _is_meant_as_text(name, task):
             english = (
                 '~ and $ stay plain text here. Write the full value, or in a shell command: export {}="$HOME/…". '
                 "DTS_ENV_PASSTHROUGH gives tasks more of the agent's variables"
@@ -75,6 +76,12 @@ def _env_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
         if task.type == CALL:
             why = phrase("shell.env-call", "{}. If this is intended, set the variable in the function's code", why)
         yield from unless_ignored(task, Kind.PLAIN_TEXT, Mistake((*path, "env", name), written, why))
+
+
+def _is_meant_as_text(name: str, task: TaskSpec) -> bool:
+    """A variable may hold a command for another shell. It is also the only way to have `$HOME` in a call's body."""
+    body = str(task.http.get("json", task.http.get("body"))) if task.http else ""
+    return name.endswith(("PS4", "_COMMAND", "_CMD")) or name in variables_in(body)
 
 
 def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:

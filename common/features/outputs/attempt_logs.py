@@ -14,6 +14,7 @@ from common.domain.output import (
     as_bytes,
     decoded_part,
     find_cut,
+    from_character_start,
     from_line_start,
     marker_offset,
     shortest_head,
@@ -23,11 +24,10 @@ from common.domain.status import IN_PROGRESS, Status
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
+from dts_client.text import encoding_of_parts
 
 STATE = ("status", "attempt", "logBytes", "outputLimit", "outputEncoding", "liveTail", "sealedLogs")
 """The fields of a task that are needed to read its log."""
-_CONTINUATION = bytes(range(0x80, 0xC0))
-"""UTF-8 continuation bytes."""
 _SMALLEST_TAIL_PAGE = 2 * LINE_WITHIN
 _SPLIT_CHARACTER = 3
 """The most bytes that a decoder leaves for the next page."""
@@ -130,13 +130,14 @@ def read_page(log: Log, attempt: int, offset: int, limit: int) -> LogPage:
     offset = max(0, log.size() + offset) if tail else offset
     state, raw = log.read(offset, offset + limit)
     at_end = len(raw) < limit
+    encoding = _encoding(log, state, raw)
     if tail and offset:
         # The offset may be inside a character.
-        begun = raw.lstrip(_CONTINUATION)
+        begun = from_character_start(raw, offset, encoding)
         offset, raw = offset + len(raw) - len(begun), begun
     length = _length(log, attempt, state) if at_end else None
     complete = length is not None and offset + len(raw) >= length
-    page = _page(raw, offset, state, complete=complete)
+    page = _page(raw, offset, encoding, complete=complete)
     if complete:
         cut = _cut(log, attempt, state)
         return replace(page, lost=cut.missing) if cut else page
@@ -153,7 +154,8 @@ def read_stored_tail(log: Log, attempt: int, position: int, limit: int) -> LogPa
         # Only a complete log shows whether it is cut, and so at which positions the bytes after its head are.
         head = shortest_head(int(state[3] or 0))
         raw = log.read(position, min(head, position + limit))[1] if position < head else b""
-        return replace(_page(raw, position, state, complete=False), tail=_newest_position(attempt, state, size))
+        page = _page(raw, position, _encoding(log, state, raw), complete=False)
+        return replace(page, tail=_newest_position(attempt, state, size))
     cut = _cut(log, attempt, state) or Cut(0, 0, 0)
     start = max(position, cut.start + cut.missing)
     shift = cut.start + cut.missing - cut.stop
@@ -167,13 +169,14 @@ def _tail_page(log: Log, tail: TailBytes, position: int, limit: int, *, has_ende
     state, raw = log.read(position, position + in_head + 1)
     raw = raw[:in_head]
     if in_head > _SPLIT_CHARACTER:
-        return _page(raw, position, state, complete=False)
+        return _page(raw, position, _encoding(log, state, raw), complete=False)
+    encoding = _encoding(log, state, tail.data)
     if tail.start == position + in_head:
         raw += tail.data
     else:
-        raw = from_line_start(tail.data, tail.start, state[4] or "")
+        raw = from_line_start(tail.data, tail.start, encoding)
     end = tail.start + len(tail.data)
-    return _page(raw, end - len(raw), state, complete=has_ended and end >= tail.stop)
+    return _page(raw, end - len(raw), encoding, complete=has_ended and end >= tail.stop)
 
 
 def _newest_position(attempt: int, state: Sequence[str | None], reached: int) -> int | None:
@@ -188,10 +191,19 @@ def _newest_position(attempt: int, state: Sequence[str | None], reached: int) ->
     return int(numbers[-1]) if numbers[0] == latest else reached
 
 
-def _page(raw: bytes, offset: int, state: Sequence[str | None], *, complete: bool) -> LogPage:
+def _encoding(log: Log, state: Sequence[str | None], raw: bytes) -> str:
+    """Return LogPage.encoding for this part of a log. Most logs need no second read, for a byte order mark."""
+    declared = str(state[4] or "")
+    is_plain_text = b"\0" not in raw and "\ufffd" not in decoded_part(raw, last=False)[0]
+    if declared in ("utf-16", "utf-32") or not (declared or is_plain_text):
+        return encoding_of_parts(log.read(0, 4)[1], declared)
+    return declared
+
+
+def _page(raw: bytes, offset: int, encoding: str, *, complete: bool) -> LogPage:
     text, size = decoded_part(raw, last=complete)
     same = len(text.encode()) == size and "\ufffd" not in text
-    return LogPage(text, offset, offset + size, None if same else raw[:size], complete, 0, str(state[4] or ""))
+    return LogPage(text, offset, offset + size, None if same else raw[:size], complete, 0, encoding)
 
 
 def _length(log: Log, attempt: int, state: Sequence[str | None]) -> int | None:

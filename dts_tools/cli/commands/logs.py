@@ -119,13 +119,15 @@ def _all_steps(connection: "TaskConnection", workflow_id: str, shown: "Shown", o
 def _log_document(connection: "TaskConnection", task: "AnyTask", attempt: int, encoding: str) -> tuple[object, int]:
     """Return the JSON of an attempt's output, and the exit code."""
     from common.domain.output import decoded_part
+    from dts_client.text import encoding_of_parts
     from dts_tools.cli.waiting import exit_for
     from dts_tools.cli.watcher import LogPosition, TaskWatcher
 
     data, watcher = bytearray(), TaskWatcher(connection.tasks, connection.clock, task.task_id)
     over = task.status.final or task.attempt > attempt
     reached = watcher.read(attempt, LogPosition(0), data.extend, over=over) if attempt else LogPosition(0)
-    text, _ = decoded_part(bytes(data), encoding or task.spec.output_encoding, last=True)
+    encoding = encoding_of_parts(bytes(data[:4]), encoding or task.spec.output_encoding)
+    text, _ = decoded_part(bytes(data), encoding, last=True)
     return {"taskId": task.task_id, "attempt": attempt, "log": text}, exit_for(reached)
 
 

@@ -26,7 +26,7 @@ from common.executors.failures import machine_failure
 from common.executors.written_file import read_written
 from common.features.stage5.http_call import method_of
 from stage5_ops.agents.http.packing import pack_program
-from stage5_ops.agents.http.program.messages import CALL_FILE, MAY_GO_ON, REPORT_FILE, UNFILLED, Call, Report
+from stage5_ops.agents.http.program.messages import CALL_FILE, MAY_GO_ON, REPORT_FILE, Call, Report
 from stage5_ops.agents.users.account import ANSWER_WITHIN
 
 LONGEST_WAIT = 86_400.0
@@ -132,9 +132,6 @@ def _interrupted(result: Result) -> Result:
 
 
 def _explained(result: Result, report: Report, spec: TaskSpec) -> Result:
-    if result.status is Status.SUCCESS:
-        for kind, message in report.warnings.items():
-            result = result.warn(kind, message)
     if result.reason is not Reason.EXIT_CODE or not report.error:
         return result
     error = report.error
@@ -143,7 +140,4 @@ def _explained(result: Result, report: Report, spec: TaskSpec) -> Result:
         wait = max(spec.retry_delay, min(LONGEST_WAIT, report.retry_after))
         result = replace(result, retry_after=RetryTime(wait))
         error += f"; Retry-After: {report.retry_after:.0f} s"
-    if unfilled := report.warnings.get(UNFILLED):
-        # Only successes keep their warnings, and this one may be the cause.
-        error += f"; {unfilled}"
     return replace(result, error=error, retryable=report.retryable)

@@ -17,6 +17,7 @@ _CLIENT_MODULES = (
     "retry_after",
     "strict_response",
     "task_rules",
+    "text",
     "tls",
 )
 

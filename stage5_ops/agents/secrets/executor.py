@@ -46,9 +46,10 @@ class SecretsExecutor:
             return self._run_masked(given, cancelled, output, printed_forms(values.values()))
 
     def _run_masked(self, task: Task, cancelled: Cancellation, output: Output, forms: set[str]) -> Result:
-        masked, masker = MaskedOutput(output, forms, task.spec.output_encoding), ResultMasker(forms)
+        outputs = _masked_outputs(task, output, forms)
+        masker = ResultMasker(forms)
         try:
-            return _masked_result(self.executor.run(task, cancelled, masked), task, masker)
+            return _masked_result(self.executor.run(task, cancelled, outputs[0]), task, masker)
         # The runner would log it with its message, which may have a secret.
         except BaseException as error:  # noqa: BLE001
             trace = masker.error("".join(traceback.format_exception(error)))
@@ -56,7 +57,20 @@ class SecretsExecutor:
             what = "".join(traceback.format_exception_only(error)).strip()
             return failure(Reason.EXECUTOR_ERROR, masker.error(f"executor {task.spec.type} raised {what}"))
         finally:
-            masked.flush()
+            for masked in outputs:
+                masked.flush()
+
+
+def _masked_outputs(task: Task, output: Output, forms: set[str]) -> list[MaskedOutput]:
+    """Return a chain of outputs. The task writes to the first, and the last writes to `output`."""
+    chain = []
+    # The application chooses the charset of an answer, and its header may name the wrong one.
+    for encoding in ("utf-16-le", "utf-16-be") if task.spec.http else ():
+        # A plain set has only the exact forms. The others are searched once, in UTF-8.
+        output = MaskedOutput(output, set(forms), encoding)
+        chain.append(output)
+    chain.append(MaskedOutput(output, forms, task.spec.output_encoding))
+    return chain[::-1]
 
 
 def _masked_result(returned: object, task: Task, masker: ResultMasker) -> Result:

@@ -1,24 +1,27 @@
 """MaskedOutput: replaces secrets in a task's output with ***, however the output is split into writes."""
 
+import codecs
 from collections.abc import Collection, Iterable
 
 from common.contracts import Output
+from dts_client.text import encoding_of_parts
 from stage5_ops.access.secrets.forms import encoded
 from stage5_ops.agents.secrets.patterns import CONTEXT, Patterns, Span
 from stage5_ops.base.gaps import MASK
 
-_BYTE_ORDER_MARK = "\ufeff"
-_WITH_BYTE_ORDER = ("utf-16", "utf-32")
+_BYTE_ORDER_MARKS = (codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE, codecs.BOM_UTF16_BE)
+"""The little-endian mark of UTF-16 is the beginning of that of UTF-32."""
 
 
 class MaskedOutput:
     """See common.contracts.Output. It holds back only bytes that could begin a secret; `flush` writes them at the end.
 
-    `forms` are the texts to mask. `encoding` is the task's `outputEncoding`; '' means UTF-8.
+    `forms` are the texts to mask. `encoding` is the task's `outputEncoding`; '' means the output's byte order mark,
+    or else UTF-8.
     """
 
     def __init__(self, output: Output, forms: Collection[str], encoding: str = "") -> None:
-        self._output, self._forms, self._encoding = output, forms, encoding or "utf-8"
+        self._output, self._forms, self._encoding = output, forms, encoding
         self._patterns: Patterns | None = None
         self._mask = self._held = b""
         self._written = 0
@@ -28,7 +31,7 @@ class MaskedOutput:
 
     def write(self, data: bytes) -> None:
         data = self._held + data
-        if self._patterns is None and self._byte_order_is_open(data):
+        if self._patterns is None and _may_become_mark(data):
             self._held = data
             return
         spans, unfinished = self._patterns_for(data).scan(data)
@@ -53,18 +56,16 @@ class MaskedOutput:
         if masked := b"".join(parts):
             self._output.write(masked)
 
-    def _byte_order_is_open(self, first: bytes) -> bool:
-        if self._encoding not in _WITH_BYTE_ORDER:
-            return False
-        return _BYTE_ORDER_MARK.encode(f"{self._encoding}-be")[:-1].startswith(first)
-
     def _patterns_for(self, first: bytes) -> Patterns:
         """Return the patterns. The first bytes of the output decide on their byte order."""
         if self._patterns is None:
-            encoding = self._encoding
-            if encoding in _WITH_BYTE_ORDER and first.startswith(_BYTE_ORDER_MARK.encode(f"{encoding}-be")):
-                encoding += "-be"
+            encoding = encoding_of_parts(first, self._encoding) or "utf-8"
             # The task got its values in UTF-8, and may print them unchanged.
             self._patterns = Patterns.of(self._forms, encoded(self._forms, encoding))
             (self._mask,) = encoded([MASK], encoding)
         return self._patterns
+
+
+def _may_become_mark(first: bytes) -> bool:
+    """Return whether the first bytes of an output end within a byte order mark."""
+    return any(mark[:-1].startswith(first) for mark in _BYTE_ORDER_MARKS)

@@ -177,7 +177,7 @@ def _templates(text: str, variables: Collection[str], reader: TaskSpec | None = 
 
 def _may_fill_in(task: TaskSpec, variable: str) -> bool:
     """Return whether the task has the value at hand, and so may replace a plain `{{ name }}` itself."""
-    return task.type != "SHELL" or variable in str(task.content)
+    return task.type != "SHELL" or variable in str(task.content or task.http)
 
 
 def _fixed_key(written: str, key: str) -> str:

@@ -1,25 +1,29 @@
 """The field `http` before it runs: errors, warnings, and what readers see of it."""
 
+import re
 from typing import Any
 
 import pytest
 from redis import Redis
 
-from common.domain.errors import InvalidTask, InvalidWorkflow
+from common.domain.errors import InvalidJob, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
 from common.features.admission.admit import admit
 from common.features.admission.checks import mistakes_of_task
 from common.features.admission.http_numbers import changed_numbers
+from common.features.admission.refusal import refused
 from common.features.admission.variables import When
 from common.features.notifications.urls import hide_urls
 from common.features.schedules.summary import command_of
+from common.features.upgrades.agents import fields_lacking
 from common.features.upgrades.versions import FEATURES
 from common.features.workflows.workflow import Workflow
 from common.service.diff import changed_fields
 from common.store.tasks import TaskStore
 from common.text.syntax.yaml_reader import parse_yaml
 from stage5_ops.automation.jobs.console.draft import Draft
-from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.mistakes import mistakes_in
+from stage5_ops.console.catalogue import load_catalogue
 from tests.stage5.automation.advice.following import messages_for, read
 
 pytestmark = pytest.mark.long
@@ -75,10 +79,9 @@ def step(json: str, beside: str = "") -> str:
         (job(f"{URL}, json: '[1]'"), "remove the quotes"),
         (job(f"{URL}, body: <a/>"), "Content-Type"),
         (job(f"{URL}, headers: {{Authorization: Bearer abc}}"), "every viewer"),
-        (job(f"{URL}, headers: {{Authorization: $KEY}}"), "add it to `secrets` or `env`"),
+        (job(f"{URL}, headers: {{Authorization: $KEY}}"), "add that variable to `secrets` or `env`"),
         (job(f"{URL}, headers: {{Authorization: $KEY}}", "secretFiles: {KEY: a}"), "path of a file"),
         (job(f"{URL}, json: $TASK_SHARD"), "with `shards`"),
-        (job(f"{URL}, json: $TASK_SCHEDULED_AT"), "no schedule starts"),
     ],
 )
 def test_a_mistake_gets_one_message(text: str, message: str) -> None:
@@ -102,6 +105,8 @@ def test_other_spellings_of_a_variable_are_reported(written: str) -> None:
         job("url: 'http://a:8080/%E4%B8%AD?$filter=a&day=$PARAM_DAY&id=${TASK_ID}'", "env: {A: {from: day}}"),
         job(f"{URL}, json: {{query: 'query($id: ID) {{shop{{id}}}}', price: $5, since: {{from: 2027-01-01}}}}"),
         job(f'{URL}, headers: {{{FORM}}}, body: "a=1&b=2\\n", expect: {{text: 0}}'),
+        job(f"{URL}, json: {{query: 'query($day: Date) {{sales(on: $day) {{day}}}}', variables: {{day: $PARAM_DAY}}}}"),
+        job(f"{URL}, json: [$Ref, $TEXT, $PARAM_DAY]", "env: {TEXT: 'Hi {{ name }}, {{ day }} is in $HOME'}"),
         step("[{from: a}, {from: item}, {from: day}]", "forEach: [1], params: {a: {task: a}}"),
         f"task:\n  http:\n    {URL}\n    json:\n      content: “好”",
     ],
@@ -113,14 +118,14 @@ def test_a_right_call_gets_no_message_and_is_read_back_unchanged(text: str) -> N
 
 
 @pytest.mark.parametrize("number", ["+4912345", "1.10", "01.5", "1.", "0.12345678901234567890"])
-def test_a_number_that_loses_characters_is_reported(number: str) -> None:
+def test_a_number_that_loses_characters_is_refused(number: str) -> None:
     for text in (step(f"{{a: [{number}]}}"), job(f"{URL}, expect: {{json: {{a: {number}}}}}")):
-        (warning,) = Draft(text).warnings(Job.of(parse_yaml(text)[0]))
-        assert f'write `"{number}"`' in warning.message
+        with pytest.raises(InvalidJob, match=re.escape(f'write `"{number}"`')):
+            Draft(f"jobId: one\n{text}").parse(load_catalogue("en"))
 
 
 @pytest.mark.parametrize("key", ["amount", "price", "version"])
-def test_the_name_of_a_key_makes_no_difference_to_the_warning(key: str) -> None:
+def test_the_name_of_a_key_makes_no_difference_to_the_message(key: str) -> None:
     (values,) = parse_yaml(job(f"{URL}, json: {{{key}: 10.50}}"))
     (warning,) = changed_numbers(values)
     assert 'write `"10.50"` if it is a text, or `10.5` if it is a number' in str(warning)
@@ -130,6 +135,27 @@ def test_texts_and_plain_numbers_are_not_reported() -> None:
     json = "{amount: 10.5, a: [-1, 1.0, 0.00001, 1.5e3, 007, '1.10', True, ~]}"
     (values,) = parse_yaml(job(f"{URL}, headers: {{X-Version: 1.10}}, json: {json}"))
     assert list(changed_numbers(values)) == []
+
+
+@pytest.mark.parametrize(
+    ("call", "is_refused"),
+    [
+        ("url: 'http://a/$PARAM_REGION'", True),
+        (f"{URL}, json: ['{{{{ ds }}}}']", True),
+        (f"{URL}, json: {{query: 'sales of {{day}}'}}", True),
+        ("url: 'http://a/#b'", True),
+        ("url: 'http://a/$REGION'", False),
+        (f"{URL}, headers: {{Authorization: Bearer abc}}", False),
+    ],
+)
+def test_only_what_dts_cannot_know_stays_a_warning(call: str, is_refused: bool) -> None:
+    (finding,) = mistakes_in(read(job(call)))
+    assert bool(refused([finding])) == is_refused
+
+
+def test_an_agent_that_converts_downloads_gets_no_call() -> None:
+    assert "http" in fields_lacking({"fields": "http,http:expect.text"})
+    assert "http" not in fields_lacking({"fields": "http,http:strict"})
 
 
 def test_only_jobs_and_steps_have_parameters() -> None:

@@ -1,4 +1,4 @@
-"""A job is warned about if whoever starts it can choose the host that gets its secret."""
+"""A job is refused if whoever starts it can choose the host that gets its secret."""
 
 import pytest
 
@@ -17,9 +17,9 @@ def step(url: str, beside: str, parameter: str = "{}") -> str:
     return f"params: {{host: {parameter}}}\nworkflow: {{tasks: {{call: {task}}}}}"
 
 
-def test_a_free_host_with_a_secret_is_a_warning() -> None:
-    (warning,) = messages_for(job(f"{HOST}, {HEADER}"))
-    assert "the parameter host chooses who gets the secret key" in warning
+def test_a_free_host_with_a_secret_is_refused() -> None:
+    (error,) = messages_for(job(f"{HOST}, {HEADER}"))
+    assert "the parameter host chooses who gets the secret key" in error
     assert messages_for(job(f"{HOST}, {HEADER}", "{choices: [eu.example, us.example]}")) == []
     assert messages_for(job(f"{HOST}, {HEADER}", "{pattern: '(eu|us)[.]example'}")) == []
 
@@ -43,9 +43,9 @@ def test_a_free_host_with_a_secret_is_a_warning() -> None:
         step("https://$PARAM_TO/settle", "forEach: {from: host}, params: {to: {from: item}}", "{type: list}"),
     ],
 )
-def test_other_ways_to_choose_the_host_are_warnings_too(text: str) -> None:
-    (warning,) = messages_for(text)
-    assert "the parameter host chooses who gets the secret key" in warning
+def test_other_ways_to_choose_the_host_are_refused_too(text: str) -> None:
+    (error,) = messages_for(text)
+    assert "the parameter host chooses who gets the secret key" in error
 
 
 @pytest.mark.long
@@ -65,5 +65,5 @@ def test_other_ways_to_choose_the_host_are_warnings_too(text: str) -> None:
         step("https://$PARAM_ITEM/settle", "forEach: {from: host}", "{type: list, choices: [eu, us]}"),
     ],
 )
-def test_a_host_that_the_job_limits_is_no_warning(text: str) -> None:
+def test_a_host_that_the_job_limits_is_accepted(text: str) -> None:
     assert messages_for(text) == []

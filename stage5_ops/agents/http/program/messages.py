@@ -1,15 +1,12 @@
 """What the agent and the program send each other, as JSON files."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 CALL_FILE = "call.json"
 REPORT_FILE = "report.json"
-UNFILLED = "http-variable"
-DOUBTFUL = "http-answer"
-"""Like the line above, a kind of warning."""
 MAY_GO_ON = "The application may have done the work, or still be doing it"
-NOT_RETRIED = "The task is not retried, because that would repeat the application's work"
+NOT_RETRIED = "The task is not retried, because that could repeat the application's work"
 
 
 @dataclass(frozen=True)
@@ -32,16 +29,14 @@ class Report:
     error: str = ""
     retryable: bool = True
     retry_after: float | None = None
-    warnings: dict[str, str] = field(default_factory=dict)
-    """A message for each kind."""
 
 
 class CallFailed(Exception):
     """Its text is the attempt's error."""
 
 
-class Unchecked(CallFailed):
-    """The answer may be a success, but dts can't read it. A retry could repeat the application's work."""
+class NotRetried(CallFailed):
+    """The status is good, so the application may have done its work, and a retry could repeat that."""
 
 
 class Refused(CallFailed):

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from common.text.syntax.call_variables import VARIABLE, parameter_in, unfilled_in
+from common.text.syntax.call_variables import VARIABLE, meant_variable, parameter_in
 from stage5_ops.agents.http.program.messages import Refused
 
 
@@ -30,13 +30,12 @@ Encoder = Callable[[Value], str]
 
 
 class Variables:
-    """`unfilled` collects all that looked like a variable, and stayed as it was."""
+    """The environment of a task, and its parameters with their types."""
 
     def __init__(self, environ: Mapping[str, str], params: Mapping[str, Any]) -> None:
         self._texts = dict(environ)
         self._params = params
         self._collections = set()
-        self.unfilled: set[str] = set()
         for name, value in params.items():
             variable = f"PARAM_{name.upper()}"
             # The variable of a large value has only the name of this file.
@@ -51,8 +50,9 @@ class Variables:
         for found in VARIABLE.finditer(template):
             name = found[1] or found[2]
             if name not in self._texts:
+                self._check_is_text(place, found[0], name)
                 continue
-            text += self._literal(template[position : found.start()])
+            text += template[position : found.start()]
             position = found.end()
             try:
                 text += encode(Value(name, self._texts[name], name in self._collections, text))
@@ -60,7 +60,7 @@ class Variables:
                 raise Refused(f"http.{place}: ${name} has a character that the charset lacks") from None
             except ValueError as error:
                 raise Refused(f"http.{place}: ${name} {error}") from None
-        return text + self._literal(template[position:])
+        return text + template[position:]
 
     def fill_json(self, place: str, template: Any) -> Any:
         """Return a JSON value with its variables, and with a parameter for each `{from: NAME}`. Raises Refused."""
@@ -79,9 +79,12 @@ class Variables:
             raise Refused(f"http.{place}: variables have made two keys of an object equal")
         return filled
 
-    def _literal(self, text: str) -> str:
-        self.unfilled.update(unfilled_in(text, self._texts))
-        return text
+    def _check_is_text(self, place: str, written: str, name: str) -> None:
+        """Raise Refused for a missing variable. OData's $filter and GraphQL's $id are texts."""
+        if written.startswith("${") and (meant := meant_variable(name, self._texts)):
+            raise Refused(f"http.{place}: the task has no variable {written}; write `${{{meant}}}`")
+        if name.isupper() and not name[0].isdigit():
+            raise Refused(f"http.{place}: the task has no variable {written}; add it to `secrets` or `env`")
 
 
 def _in_json_text(value: Value) -> str:

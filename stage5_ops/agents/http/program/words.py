@@ -16,16 +16,23 @@ _MARKUP_IN_ANSWER = re.compile(
     re.IGNORECASE | re.DOTALL,
 )
 """A script or a comment counts only if it ends, because it would hide the rest of a plain text that mentions one."""
-_DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=str, strict=False)
-"""Numbers keep their spelling."""
 _HUGE_REFERENCE = re.compile(r"&#[0-9]{100,}")
+
+
+class _Number(str):
+    """A number of JSON, in its own spelling."""
+
+    __slots__ = ()
+
+
+_DECODER = json.JSONDecoder(parse_int=_Number, parse_float=_Number, parse_constant=_Number, strict=False)
 
 
 class Place(Enum):
     """Where an answer has the words."""
 
     TEXT = auto()
-    """In what a reader sees, in the name of real data, or anywhere if the words contain markup themselves."""
+    """In what a reader sees, in a value of JSON, or anywhere if the words contain markup themselves."""
     KEY = auto()
     MARKUP = auto()
     NOWHERE = auto()
@@ -43,32 +50,16 @@ def find_words(answer: str, words: str) -> Place:
         return Place.TEXT
     if not is_literal:
         return Place.NOWHERE
-    # Most calls don't get here, and each call starts this program.
-    from stage5_ops.agents.http.program.named_data import json_denies, xml_affirms
-
-    pattern = _pattern_of(words)
-
-    def is_in(name: str) -> bool:
-        return bool(pattern.search(name))
-
-    if has_words(text.replace("\r\n", "\n"), words):
-        has_syntax = any(character in words for character in '<>"')
-        if has_syntax or not is_markup:
-            return Place.TEXT
-        return Place.TEXT if xml_affirms(answer, words, is_in) else Place.MARKUP
-    # Other literal words are the key of real data, or include JSON's own punctuation, like `"ok"` or `[]`.
-    return Place.KEY if json_denies(documents, is_in) else Place.TEXT
+    if not has_words(text.replace("\r\n", "\n"), words):
+        return Place.KEY
+    return Place.MARKUP if is_markup else Place.TEXT
 
 
 def has_words(text: str, words: str) -> bool:
     """The word "ok" is not in "broken". Only ASCII counts, because Chinese has no blanks between words."""
-    return bool(_pattern_of(words).search(text))
-
-
-def _pattern_of(words: str) -> re.Pattern[str]:
     before = r"\b" if re.match(r"\w", words[0], re.ASCII) else ""
     after = r"\b" if re.match(r"\w", words[-1], re.ASCII) else ""
-    return re.compile(before + re.escape(words) + after, re.ASCII)
+    return bool(re.search(before + re.escape(words) + after, text, re.ASCII))
 
 
 def _reads_as(text: str, words: str) -> bool:
@@ -96,7 +87,7 @@ def _split_off_json(answer: str) -> tuple[str, list[Any]]:
 
 
 def _json_values(documents: list[Any]) -> str:
-    """Return all values as one text. NUL separates them, so that no match spans two."""
+    """Return all values as one text, the strings in quotes. NUL separates them, so that no match spans two."""
     pending = list(documents)
     values: list[str] = []
     while pending:
@@ -105,8 +96,10 @@ def _json_values(documents: list[Any]) -> str:
             pending += value.values()
         elif isinstance(value, list):
             pending += value
+        elif isinstance(value, _Number):
+            values.append(value)
         else:
-            values.append(value if isinstance(value, str) else json.dumps(value))
+            values.append(f'"{value}"' if isinstance(value, str) else json.dumps(value))
     return "\0".join(values)
 
 

@@ -41,22 +41,34 @@ FAILURES: dict[str, tuple[bytes, dict[str, Any], str]] = {
     "code in gbk": (whole('{"code":500,"msg":"错误"}'.encode("gbk")), CODE, "`code` is 500"),
     "unreadable error": (whole(b"x", "Content-Encoding: br", status=500), CODE, "HTTP 500"),
 }
-SUCCESSES: dict[str, tuple[bytes, dict[str, Any], str, str]] = {
-    "interim": (head("Link: </a>", status=103) + CHUNKED + b"2\r\nok\r\n0\r\n\r\n", {}, "ok", ""),
-    "no content": (head(JSON, status=204), {}, "", ""),
-    "gzip": (head(GZIP) + gzip.compress(b"a" * 300_000) + gzip.compress(b"b"), {}, "a" * 300_000 + "b", ""),
-    "gbk": (whole("结算".encode("gbk"), "Content-Type: text/plain;charset=GBK"), {}, "结算", ""),
-    "utf-16": (whole(b"\0o\0k", "Content-Type: text/plain;charset=UTF-16"), {}, "ok", ""),
-    "more keys": (head(JSON) + b'{"code":200,"n":1}', CODE, '{"code":200,"n":1}', ""),
-    "redirect": (whole(status=302), {"status": 302}, "", ""),
-    "login": (whole(b'{"code":401}'), {}, '{"code":401}', '"code": 401, which looks like a failure'),
-    "only a status": (whole(b'{"code":401}'), {"status": 200}, '{"code":401}', "looks like a failure"),
-    "no end mark": (head() + b"do", {}, "do", "it may be cut"),
-    "text": (whole(b"<p>a\r\nok (3)</p>"), {"text": "a\nok (3)\n"}, "<p>a\r\nok (3)</p>", ""),
-    "chinese text": (whole("结算成功了".encode(), status=202), {"text": "成功"}, "结算成功了", ""),
-    "text without an end mark": (head() + b"ok", {"text": "ok"}, "ok", "it may be cut"),
-    "empty json": (whole(b'{"code":401}'), {"json": {}}, '{"code":401}', "looks like a failure"),
-    "empty json and 202": (whole(b"{}", status=202), {"json": {}}, "{}", "not done yet"),
+SUCCESSES: dict[str, tuple[bytes, dict[str, Any], str]] = {
+    "interim": (head("Link: </a>", status=103) + CHUNKED + b"2\r\nok\r\n0\r\n\r\n", {}, "ok"),
+    "no content": (head(JSON, status=204), {}, ""),
+    "gzip": (head(GZIP) + gzip.compress(b"a" * 300_000) + gzip.compress(b"b"), {}, "a" * 300_000 + "b"),
+    "more keys": (head(JSON) + b'{"code":200,"n":1}', CODE, '{"code":200,"n":1}'),
+    "redirect": (whole(status=302), {"status": 302}, ""),
+    "a country": (whole(b'{"code":"DE"}'), {}, '{"code":"DE"}'),
+    "1 for good": (whole(b'{"code":1,"msg":"ok"}'), {}, '{"code":1,"msg":"ok"}'),
+    "a postcode": (whole(b'{"code":40210}'), {}, '{"code":40210}'),
+    "the state of other work": (whole(b'{"status":"failed","errors":2}'), {}, '{"status":"failed","errors":2}'),
+    "a flag in the data": (whole(b'{"rows":[{"ok":false}]}'), {}, '{"rows":[{"ok":false}]}'),
+    "only a status": (whole(b'{"code":401}'), {"status": 200}, '{"code":401}'),
+    "empty json": (whole(b'{"ok":false}'), {"json": {}}, '{"ok":false}'),
+    "accepted is enough": (whole(b"queued", status=202), {"status": 202}, "queued"),
+    "no end mark": (head() + b"done", {}, "done"),
+    "text": (whole(b"<p>a\r\nok (3)</p>"), {"text": "a\nok (3)\n"}, "<p>a\r\nok (3)</p>"),
+    "chinese text": (whole("结算成功了".encode(), status=202), {"text": "成功"}, "结算成功了"),
+}
+SAYS_FAILED = {
+    "success": (whole(b'{"success":false,"msg":"locked"}'), '"locked". To retry such answers, describe a good one'),
+    "ok": (whole(b'{"ok":false}'), "`expect: {json: {ok: true}}`"),
+    "code": (whole(b'{"code":401}'), "`expect: {json: {code: 200}}`"),
+    "code as text": (whole(b'{"code":"500"}'), '`expect: {json: {code: "200"}}`'),
+    "created": (whole(b'{"success":"false"}', status=201), "write `expect: {status: 201}`"),
+    "beside nan": (whole(b'{"mean":NaN,"ok":false}'), '"ok": false'),
+    "in utf-16": (whole('{"ok":false}'.encode("utf-16")), '"ok": false'),
+    "in undeclared gbk": (whole('{"code":500,"msg":"错误"}'.encode("gbk")), '"code": 500'),
+    "accepted": (whole(status=202), "write `expect: {status: 202}`"),
 }
 LARGE = whole(b'{"code":200,"rows":"' + b"a" * 2**22 + b'"}')
 UNCHECKED: dict[str, tuple[bytes, dict[str, Any]]] = {
@@ -65,26 +77,9 @@ UNCHECKED: dict[str, tuple[bytes, dict[str, Any]]] = {
     "brotli": (whole(b"x", "Content-Encoding: br"), {}),
     "damaged gzip": (whole(b"no gzip", GZIP), {}),
     "nan": (whole(b'{"code":200,"mean":NaN}'), CODE),
-    "json in utf-16": (whole('{"code":200}'.encode("utf-16")), CODE),
+    "json in unmarked utf-16": (whole('{"code":200,"ü":1}'.encode("utf-16-le")), CODE),
     "json in gbk": (whole('{"msg":"成功"}'.encode("gbk")), {"json": {"msg": "成功"}}),
     "text in gbk": (whole("成功".encode("gbk")), {"text": "成功"}),
-}
-BINARY = b"PK\3\4" + bytes(range(256))
-CSV = "Müller;5 €\r\n".encode("cp1252")
-BOM = b"\xef\xbb\xbf"
-OUTPUTS: dict[str, tuple[bytes, bytes]] = {
-    "zip": (whole(BINARY, "Content-Type: application/zip"), BINARY),
-    "zip from tomcat": (whole(BINARY, "Content-Type: application/zip;charset=ISO-8859-1"), BINARY),
-    "zip from php": (whole(BINARY, "Content-Type: text/html; charset=UTF-8"), BINARY),
-    "compressed zip": (whole(gzip.compress(BINARY), GZIP), BINARY),
-    "csv": (whole(CSV, "Content-Type: text/csv"), CSV),
-    "labelled csv": (whole(CSV, "Content-Type: text/csv; charset=windows-1252"), "Müller;5 €\r\n".encode()),
-    "labelled xml": (
-        whole(b'<?xml version="1.0" encoding="ISO-8859-1"?><a>\xfc</a>', "Content-Type: text/xml; charset=ISO-8859-1"),
-        '<?xml version="1.0" encoding="utf-8"?><a>ü</a>'.encode(),
-    ),
-    "file with a mark": (whole(BOM + b"a", "Content-Type: application/octet-stream"), BOM + b"a"),
-    "text with a split mark": (CHUNKED + b"1\r\n\xef\r\n3\r\n\xbb\xbfa\r\n0\r\n\r\n", b"a"),
 }
 
 
@@ -101,13 +96,24 @@ def test_a_bad_answer_fails_and_the_request_is_sent_once(case: str, call: Caller
 
 @pytest.mark.parametrize("case", SUCCESSES)
 def test_a_good_answer_is_the_output_and_the_value(case: str, call: Caller, app: Application) -> None:
-    answer, expect, text, warning = SUCCESSES[case]
+    answer, expect, text = SUCCESSES[case]
     app.answers(answer)
     attempt = call({"url": app.url, "expect": expect}, returns="text")
     result = attempt.result()
     assert result.status is Status.SUCCESS, (result.error, attempt.log)
     assert result.returned == attempt.log == text
-    assert [warning in found.message for found in result.warnings] == ([True] if warning else [])
+    assert result.warnings == ()
+
+
+@pytest.mark.parametrize("case", SAYS_FAILED)
+def test_an_answer_that_says_failed_fails_and_names_the_line_to_write(
+    case: str, call: Caller, app: Application
+) -> None:
+    answer, advice = SAYS_FAILED[case]
+    app.answers(answer)
+    result = call({"url": app.url}).result()
+    assert (result.status, result.retryable) == (Status.FAILED, False)
+    assert advice in result.error
 
 
 @pytest.mark.parametrize("case", UNCHECKED)
@@ -117,33 +123,6 @@ def test_a_success_that_cannot_be_checked_is_not_retried(case: str, call: Caller
     result = call({"url": app.url, "expect": expect}).result()
     assert (result.status, result.retryable) == (Status.FAILED, False)
     assert "not retried" in result.error
-
-
-@pytest.mark.parametrize("case", OUTPUTS)
-def test_the_output_has_the_bytes_of_the_answer(case: str, call: Caller, app: Application) -> None:
-    answer, output = OUTPUTS[case]
-    app.answers(answer)
-    attempt = call({"url": app.url})
-    result = attempt.result()
-    assert (result.status, list(result.warnings)) == (Status.SUCCESS, [])
-    assert attempt.log.encode(errors="surrogateescape") == output
-
-
-@pytest.mark.parametrize(("charset", "body"), [("utf-8", "结".encode()), ("gbk", b"a\xff")])
-def test_a_conversion_that_loses_characters_warns(charset: str, body: bytes, call: Caller, app: Application) -> None:
-    app.answers(whole(body, f"Content-Type: text/plain; charset={charset}"))
-    (warning,) = call({"url": app.url}, output_encoding="cp1252").result().warnings
-    assert "were replaced" in warning.message
-
-
-@pytest.mark.parametrize(("kind", "encoding"), [("application/zip", "utf-8"), ("text/xml; charset=utf-16", "utf-16")])
-def test_a_secret_is_masked_in_files_and_converted_texts(
-    kind: str, encoding: str, call: Caller, app: Application
-) -> None:
-    app.answers(whole("<schlüssel-123>".encode(encoding), f"Content-Type: {kind}"))
-    attempt = call({"url": app.url, "expect": {"text": "no $SECRET"}}, secret="schlüssel-123")
-    assert "ssel" not in attempt.result().error
-    assert attempt.log.startswith("<***>")
 
 
 def test_an_expected_text_that_becomes_empty_sends_nothing(call: Caller, app: Application) -> None:
@@ -156,7 +135,7 @@ def test_a_redirect_shows_its_target_without_the_session(call: Caller, app: Appl
     app.answers(whole(b"", "Location: /login;jsessionid=1?key=2", status=302))
     attempt = call({"url": app.url})
     assert attempt.result().status is Status.FAILED
-    assert attempt.log.startswith("Location: /login\n")
+    assert attempt.log.startswith("\nLocation: /login\n")
 
 
 def test_an_answer_that_is_no_value_does_not_repeat_the_work(call: Caller, app: Application) -> None:

@@ -1,6 +1,7 @@
-"""A text is converted whatever its Content-Type calls it, and a file keeps its bytes."""
+"""A download keeps its bytes. Its text is in the declared charset, or else in that of its mark, or else in UTF-8."""
 
 import gzip
+import lzma
 
 import pytest
 
@@ -11,89 +12,84 @@ from tests.stage5.agents.http.conftest import Caller
 pytestmark = pytest.mark.long
 
 CSV = "城市,金额\r\n北京,5\r\n"
-EXCEL = "application/vnd.ms-excel;charset="
-STREAM = "application/octet-stream;charset="
-BOM = b"\xef\xbb\xbf"
-LONG_CSV = "id,状态\n" + "1,ok\n" * 300 + "2,失败了\n"
-TEXTS: dict[str, tuple[str, bytes, str]] = {
-    "excel": (EXCEL + "GBK", CSV.encode("gbk"), CSV),
-    "stream": (STREAM + "GBK", CSV.encode("gbk"), CSV),
-    "utf-16": (EXCEL + "UTF-16", CSV.encode("utf-16"), CSV),
-    "utf-16 without a mark": (STREAM + "UTF-16LE", CSV.encode("utf-16-le"), CSV),
-    "latin-1": (EXCEL + "ISO-8859-1", b"M\xfcller;5\n", "Müller;5\n"),
-    "cut at the end of the sample": (EXCEL + "GBK", ("北a" + "京" * 2000).encode("gbk"), "北a" + "京" * 2000),
-    "long ascii beginning": (EXCEL + "GBK", b"1,2\n" * 2000 + CSV.encode("gbk"), "1,2\n" * 2000 + CSV),
-    "gbk that is also utf-8": (EXCEL + "GBK", "茅台".encode("gbk"), "茅台"),
-    "a name in gbk that is also utf-8": (EXCEL + "GBK", "id,name\n1,郑伟\n".encode("gbk"), "id,name\n1,郑伟\n"),
-    "gbk long after a header that is also utf-8": (EXCEL + "GBK", LONG_CSV.encode("gbk"), LONG_CSV),
-    "gbk whose first line is also utf-8": (EXCEL + "GBK", f"茅台\n{CSV}".encode("gbk"), f"茅台\n{CSV}"),
-    "windows-1252": (EXCEL + "windows-1252", b"M\xfcller;5 \x80\n", "Müller;5 €\n"),
-    "hive's separator": (STREAM + "GBK", "北京\x015\n".encode("gbk"), "北京\x015\n"),
-    "invalid byte in text": ("text/csv;charset=GBK", b"\xff" + CSV.encode("gbk"), "\ufffd" + CSV),
-    "invalid byte in json": ("application/json;charset=GBK", b'"\xb1\xb1\xff"', '"北\ufffd"'),
-    "the euro sign of windows": (EXCEL + "GBK", CSV.encode("gbk") + b"\x80 5\n", CSV + "\ufffd 5\n"),
-    "field cut in a character": (EXCEL + "GBK", CSV.encode("gbk") + b"\xd5,3\n", CSV + "\ufffd,3\n"),
-    "late invalid byte": (EXCEL + "GBK", CSV.encode("gbk") * 99 + b"\xff", CSV * 99 + "\ufffd"),
-    "nul in text": ("text/plain;charset=GBK", "北\0".encode("gbk"), "北\0"),
-    "mark without a charset": ("application/csv", BOM + CSV.encode(), CSV),
+XML = '<?xml version="1.0" encoding="GBK"?><北/>'
+SECRET = "schlüssel-密钥"
+FILES = {
+    "xz as latin-1": ("text/plain;charset=ISO-8859-1", lzma.compress(b"data")),
+    "gzip as utf-16": ("application/gzip;charset=UTF-16", gzip.compress(b"a", mtime=0)),
+    "invalid text": ("text/csv;charset=GBK", b"\xff" + CSV.encode("gbk")),
+    "no charset": ("text/csv", CSV.encode("gbk")),
 }
-"""The type, the body, and the output that 0.21.1 gave."""
-ZIP = b"PK\3\4" + bytes(range(256))
-FILES: dict[str, tuple[str, bytes]] = {
-    "zip": (STREAM + "GBK", ZIP),
-    "zip as a page": ("text/html;charset=ISO-8859-1", ZIP),
-    "xls": (EXCEL + "GBK", b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(16)),
-    "pdf without nul": ("application/pdf;charset=ISO-8859-1", b"%PDF-1.4\n%\xe2\xe3\xcf\xd3\n1 0 obj\n"),
-    "png": ("image/png;charset=ISO-8859-1", b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR\xff"),
-    "gzip": ("application/gzip;charset=UTF-16", gzip.compress(b"a", mtime=0)),
-    "unknown format": (STREAM + "windows-1251", b"DATA\xe0\0\xe1"),
-    "short key": (STREAM + "ISO-8859-1", b"\xe7\x91\xfa\x41"),
-    "installer": (STREAM + "ISO-8859-1", b"#!/bin/sh\n" * 500 + ZIP),
-    "other charset": (STREAM + "GBK", b"5 \xff\n"),
-    "utf-8 from tomcat": (STREAM + "ISO-8859-1", "name\nMüller\n".encode()),
-    "utf-8 called gbk": (EXCEL + "GBK", "北京,5\n".encode()),
-    "umlaut called gbk": (EXCEL + "GBK", "name\nMüller\n".encode()),
-    "umlaut called windows-1252": (EXCEL + "windows-1252", "name\nMüller\n".encode()),
-    "degrees called windows-1252": (EXCEL + "windows-1252", "5 °\n".encode()),
-    "umlaut called utf-16": (EXCEL + "UTF-16", "Müller;50\n".encode()),
-    "utf-8 with a mark": (STREAM + "UTF-8", BOM + CSV.encode()),
-    "pdf after the empty lines of a jsp": (STREAM + "ISO-8859-1", b"\r\n\r\n%PDF-1.4\n%\xe2\xe3\xcf\xd3\n1 0 obj\n"),
-    "gif": ("image/gif;charset=ISO-8859-1", b"GIF89a\x01\0\x01\0\xf0\0\0\xff\xff\xff"),
-    "xml with its own charset": (STREAM + "ISO-8859-1", '<?xml version="1.0" encoding="GBK"?><北/>'.encode("gbk")),
-    "no charset": ("application/vnd.ms-excel", CSV.encode("gbk")),
+TEXTS = {
+    "windows-1252": ("text/csv;charset=windows-1252", b"M\xfcller;5\n", "Müller;5\n"),
+    "windows-1252 with a euro": ("text/csv;charset=windows-1252", b"M\xfcller;5 \x80\n", "Müller;5 €\n"),
+    "gbk called gb2312": ("application/vnd.ms-excel;charset=GB2312", "朱镕基".encode("gbk"), "朱镕基"),
+    "xml with its own charset": ("text/xml", XML.encode("gbk"), XML),
+    "utf-8 with a mark": ("text/csv;charset=UTF-8", CSV.encode("utf-8-sig"), CSV),
+    "only a little-endian mark": ("text/csv", f"\ufeff{CSV}".encode("utf-16-le"), CSV),
+    "a big-endian mark": ("text/csv;charset=UTF-16", f"\ufeff{CSV}".encode("utf-16-be"), CSV),
+    "utf-16 without a mark": ("text/csv;charset=UTF-16", CSV.encode("utf-16-be"), CSV),
+    "an unknown charset": ("text/csv;charset=utf8mb4", CSV.encode(), CSV),
 }
 
 
-def in_chunks(kind: str, body: bytes, size: int) -> bytes:
-    pieces = [body[start : start + size] for start in range(0, len(body), size)]
-    chunks = [b"%x\r\n%b\r\n" % (len(piece), piece) for piece in (*pieces, b"")]
-    return head("Transfer-Encoding: chunked", f"Content-Type: {kind}") + b"".join(chunks)
+def in_single_bytes(kind: str, body: bytes, status: int = 200) -> bytes:
+    chunks = [b"1\r\n%c\r\n" % byte for byte in body]
+    return head("Transfer-Encoding: chunked", f"Content-Type: {kind}", status=status) + b"".join(chunks) + b"0\r\n\r\n"
 
 
-@pytest.mark.parametrize("chunk_size", [1, 100_000])
-@pytest.mark.parametrize("case", TEXTS)
-def test_a_text_reaches_the_output_as_utf_8(case: str, chunk_size: int, call: Caller, app: Application) -> None:
-    kind, body, text = TEXTS[case]
-    app.answers(in_chunks(kind, body, chunk_size))
-    attempt = call({"url": app.url})
-    result = attempt.result()
-    assert (result.status, attempt.log) == (Status.SUCCESS, text)
-    assert bool(result.warnings) == ("\ufffd" in text)
-
-
-@pytest.mark.parametrize("chunk_size", [1, 100_000])
 @pytest.mark.parametrize("case", FILES)
-def test_a_file_keeps_its_bytes(case: str, chunk_size: int, call: Caller, app: Application) -> None:
+def test_a_file_keeps_its_bytes(case: str, call: Caller, app: Application) -> None:
     kind, body = FILES[case]
-    app.answers(in_chunks(kind, body, chunk_size))
-    attempt = call({"url": app.url})
+    app.answers(in_single_bytes(kind, body))
+    attempt = call({"url": app.url}, secret="hunter2hunter2")
     result = attempt.result()
-    assert (result.status, list(result.warnings)) == (Status.SUCCESS, [])
+    assert (result.status, result.warnings) == (Status.SUCCESS, ())
     assert attempt.log.encode(errors="surrogateescape") == body
 
 
-def test_a_text_that_breaks_off_is_printed_as_far_as_it_came(call: Caller, app: Application) -> None:
-    app.answers(whole("北京,5".encode("gbk"), f"Content-Type: {EXCEL}GBK")[:-1])
-    attempt = call({"url": app.url})
-    assert attempt.result().status is Status.FAILED
-    assert attempt.log.startswith("北京,\n")
+@pytest.mark.parametrize("case", TEXTS)
+def test_a_text_keeps_its_bytes_and_its_value_is_decoded(case: str, call: Caller, app: Application) -> None:
+    kind, body, text = TEXTS[case]
+    app.answers(in_single_bytes(kind, body))
+    attempt = call({"url": app.url}, returns="text")
+    assert attempt.result().returned == text.removesuffix("\n").removesuffix("\r")
+    assert attempt.log.encode(errors="surrogateescape") == body
+
+
+@pytest.mark.parametrize("order", ["utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize(
+    ("charset", "mark", "output_encoding"),
+    [("UTF-16", "\ufeff", ""), ("UTF-16", "", ""), ("UTF-16", "", "utf-16"), ("UTF-8", "\ufeff", "gbk")],
+)
+def test_a_secret_is_masked_in_utf_16_whatever_the_header_says(
+    order: str, charset: str, mark: str, output_encoding: str, call: Caller, app: Application
+) -> None:
+    app.answers(in_single_bytes(f"text/xml;charset={charset}", f"{mark}北{SECRET}京 {SECRET}".encode(order)))
+    attempt = call({"url": app.url}, secret=SECRET, output_encoding=output_encoding)
+    assert attempt.result().status is Status.SUCCESS
+    assert attempt.log.encode(errors="surrogateescape").decode(order) == f"{mark}北***京 ***"
+
+
+@pytest.mark.parametrize("order", ["utf-16-le", "utf-16-be"])
+def test_the_error_follows_an_answer_in_its_byte_order(order: str, call: Caller, app: Application) -> None:
+    app.answers(in_single_bytes("application/json", '\ufeff{"msg": "bad hunter2hunter2"}'.encode(order), 401))
+    attempt = call({"url": app.url}, secret="hunter2hunter2")
+    error = attempt.result().error
+    assert error.endswith('Its `msg` is "bad ***"')
+    assert attempt.log.encode(errors="surrogateescape").decode("utf-16") == f'{{"msg": "bad ***"}}\n{error}\n'
+
+
+def test_an_answer_in_the_wrong_charset_is_not_quoted(call: Caller, app: Application) -> None:
+    app.answers(whole("hunter2hunter2".encode("utf-16-le")))
+    error = call({"url": app.url, "expect": {"text": "ok"}}, secret="hunter2hunter2").result().error
+    assert error.endswith('does not contain the words "ok"')
+
+
+def test_a_secret_that_would_not_be_masked_is_not_printed(call: Caller, app: Application) -> None:
+    app.answers(whole(f"<{SECRET}>".encode("gbk"), "Content-Type: text/plain;charset=GBK"))
+    refused = call({"url": app.url}, secret=SECRET)
+    assert "Write `outputEncoding: gbk`" in refused.result().error
+    assert "ssel" not in refused.log
+    masked = call({"url": app.url}, secret=SECRET, output_encoding="gbk")
+    assert (masked.result().status, masked.log) == (Status.SUCCESS, "<***>")

@@ -1,4 +1,4 @@
-"""`expect.text` reads an answer as a person does, and warns if only its markup has the words."""
+"""`expect.text` reads an answer as a person does, so words in its markup or keys don't count."""
 
 import json
 import time
@@ -51,19 +51,9 @@ FOUND = {
     "words with an attribute": ('state="OK"', '<a state="OK"/>', XML),
     "words with a key": ('"code":0', '{"code":0}', JSON),
     "words in quotes": ('"ok"', '{"state":"ok"}', JSON),
-    "true": ("success", '{"success": true}', JSON),
-    "nested": ("success", '{"data": {"success": true}}', JSON),
-    "count": ("success", '{"success": 17, "failed": 0}', JSON),
-    "id": ("orderId", '{"orderId":"A17"}', JSON),
-    "beside no errors": ("orderId", '{"errors": [], "default": {"orderId": 7}}', JSON),
-    "list": ("rows", '{"rows": [{"id": 0}]}', JSON),
-    "true element": ("success", "<r><success>true</success><errors>0</errors></r>", XML),
-    "value of an attribute": ("success", '<?xml version="1.0"?><result status="success" errors="0"/>', XML),
-    "true attribute": ("success", '\n<?xml version="1.0" encoding="GBK"?><result success="true"/>', HTML),
-    "empty answer of soap": ("ImportResponse", "<s:Envelope><s:Body><ImportResponse/></s:Body></s:Envelope>", XML),
-    "element with children": ("Imported", "<r><Imported><errors>0</errors></Imported></r>", XML),
+    "key with any value": ('"orderId":', '{"orderId": "A17"}', JSON),
 }
-DOUBTFUL = {
+INVISIBLE = {
     "login": (LOGIN, HTML, IN_MARKUP),
     "login as plain text": (LOGIN, PLAIN, IN_MARKUP),
     "script": ("<h1>Error</h1><script>$.ajax({success: function () {}})</script>", HTML, IN_MARKUP),
@@ -72,32 +62,16 @@ DOUBTFUL = {
     "attribute": ('<img alt="a > success">Error', HTML, IN_MARKUP),
     "xml": ("<r><success>false</success></r>", XML, 'write `text: "<success>true</success>"`'),
     "soap": ("<s:Body><m:success>false</m:success></s:Body>", XML, '`text: "<m:success>true</m:success>"`'),
-    "false": ('{"success": false, "code": 500}', JSON, 'the answer has "success": false, which looks like a failure'),
+    "false": ('{"success": false, "code": 500}', JSON, FLAG),
+    "true": ('{"success": true}', JSON, FLAG),
     "false as html": ('{"success": false}', HTML, FLAG),
-    "false and a message": ('{"success": false, "msg": "no success"}', JSON, "looks like a failure"),
+    "false and a message": ('{"success": false, "msg": "no success"}', JSON, FLAG),
     "nested": ('{"data": {"success": false}}', JSON, '`json: {"data": {"success": true}}`'),
     "after a notice of PHP": (NOTICE + '{"success":false}', HTML, "Write the key with its quotes and its value"),
     "ndjson": ('{"rows":1}\n{"success":false}\n', JSON, "Write the key with its quotes and its value"),
     "only a script": ("<script>success()</script>", HTML, IN_MARKUP),
-    "count": ('{"success": 0}', JSON, "Say in `expect.json` what a good answer contains"),
-    **{
-        f"value {value}": (f'{{"success": {value}}}', JSON, "`expect.json`")
-        for value in ("null", "-2", "0.0", '""', "[]", "{}", '"False"', '"0"', '"N"', '"failed"')
-    },
-    "one of two": ('[{"success": true}, {"success": false}]', JSON, "only in a key"),
-    "key in a list of errors": ('{"errors": [{"success": ["is required"]}]}', JSON, "`expect.json`"),
-    "element in a fault": ("<s:Fault><detail><success>17</success></detail></s:Fault>", XML, IN_MARKUP),
-    "attribute of an error": ('<r><error field="success"/></r>', XML, IN_MARKUP),
-    "part of an attribute": ('<result status="no success"/>', XML, IN_MARKUP),
-    "empty element": ("<r><success/></r>", XML, IN_MARKUP),
-    "nil element with another prefix": ('<r><success i:nil="true"/></r>', XML, IN_MARKUP),
-    "element with 0": ("<r><success> 0 </success></r>", XML, IN_MARKUP),
-    "element with cdata": ("<r><success><![CDATA[false]]></success></r>", XML, IN_MARKUP),
-    "nil element": ('<r><success xsi:nil="true"/></r>', XML, IN_MARKUP),
-    "false attribute": ('<result success="false"/>', XML, IN_MARKUP),
-    "false property": ('<r><property name="success" value="false"/></r>', XML, IN_MARKUP),
-    "namespace": ('<Fault xmlns="urn:success"/>', XML, IN_MARKUP),
-    "comment in xml": ("<r><!-- success --></r>", XML, IN_MARKUP),
+    "count": ('{"success": 17}', JSON, "only in a key"),
+    "value of an attribute": ('<result status="success"/>', XML, IN_MARKUP),
     "xhtml": (f'<?xml version="1.0"?><html>{LOGIN}</html>', XML, IN_MARKUP),
 }
 MISSING = {
@@ -113,6 +87,7 @@ MISSING = {
     "part of a word": ("success", "<p>un&#115;uccessful</p>"),
     "escaped key": ("成功", json.dumps({"成功": False})),
     "escaped markup": ("<state>OK</state>", "<p>&lt;state&gt;OK&lt;/state&gt;</p>"),
+    "a number for a string": ('"0"', '{"code": 0}'),
     "other spacing of a key": ('"code":0', '{"code": 0}'),
 }
 
@@ -125,14 +100,13 @@ def test_words_that_a_reader_sees_are_a_success(case: str, call: Caller, app: Ap
     assert (result.status, result.error, result.warnings) == (Status.SUCCESS, "", ())
 
 
-@pytest.mark.parametrize("case", DOUBTFUL)
-def test_words_in_markup_or_a_key_are_a_success_with_a_warning(case: str, call: Caller, app: Application) -> None:
-    answer, content_type, message = DOUBTFUL[case]
+@pytest.mark.parametrize("case", INVISIBLE)
+def test_words_in_markup_or_a_key_fail_without_a_retry(case: str, call: Caller, app: Application) -> None:
+    answer, content_type, message = INVISIBLE[case]
     app.answers(whole(answer.encode(), content_type))
     result = call({"url": app.url, "expect": {"text": "success"}}).result()
-    (warning,) = result.warnings
-    assert (result.status, warning.kind) == (Status.SUCCESS, "http-answer")
-    assert message in warning.message
+    assert (result.status, result.retryable) == (Status.FAILED, False)
+    assert message in result.error
 
 
 @pytest.mark.parametrize("case", MISSING)
@@ -147,36 +121,30 @@ def test_a_page_in_gbk_is_read_like_any_other(call: Caller, app: Application) ->
     seen = call({"url": app.url, "expect": {"text": "同步成功"}}).result()
     hidden = call({"url": app.url, "expect": {"text": "完成"}}).result()
     assert (seen.status, seen.warnings) == (Status.SUCCESS, ())
-    assert IN_MARKUP in hidden.warnings[0].message
+    assert IN_MARKUP in hidden.error
 
 
 @pytest.mark.parametrize("words", ['"success"', '"success":'])
 def test_a_key_in_quotes_does_not_hide_that_it_is_false(words: str, call: Caller, app: Application) -> None:
     app.answers(whole(b'{"success":false}'))
     result = call({"url": app.url, "expect": {"text": words}}).result()
-    assert result.status == Status.SUCCESS
-    assert FLAG in result.warnings[0].message
+    assert FLAG in result.error
 
 
-def test_a_key_with_any_value_can_be_expected_as_the_warning_says(call: Caller, app: Application) -> None:
-    app.answers(whole(b'{"orderId": null}'))
-    (warning,) = call({"url": app.url, "expect": {"text": "orderId"}}).result().warnings
-    assert warning.message.endswith("""write `text: '"orderId":'`""")
+def test_a_key_with_any_value_can_be_expected_as_the_error_says(call: Caller, app: Application) -> None:
+    app.answers(whole(b'{"orderId": "A17"}'))
+    error = call({"url": app.url, "expect": {"text": "orderId"}}).result().error
+    assert """write `text: '"orderId":'`""" in error
     result = call({"url": app.url, "expect": {"text": '"orderId":'}}).result()
     assert (result.status, result.warnings) == (Status.SUCCESS, ())
 
 
-def test_a_key_is_enough_beside_a_test_of_the_json(call: Caller, app: Application) -> None:
-    app.answers(whole(b'{"success": true}'))
-    result = call({"url": app.url, "expect": {"text": "success", "json": {"success": True}}}).result()
-    assert (result.status, result.warnings) == (Status.SUCCESS, ())
-
-
 @pytest.mark.parametrize("secret", ["hunter2hunter2", 'hunter2"geheimä', "hunter2" * 200])
-def test_a_warning_has_no_secret(secret: str, call: Caller, app: Application) -> None:
+def test_the_advice_has_no_secret(secret: str, call: Caller, app: Application) -> None:
     app.answers(whole(json.dumps({secret: {"success": False}}).encode()))
-    (warning,) = call({"url": app.url, "expect": {"text": "success"}}, secret).result().warnings
-    assert "hunter2" not in warning.message
+    error = call({"url": app.url, "expect": {"text": "success"}}, secret).result().error
+    assert "only in a key" in error
+    assert "hunter2" not in error
 
 
 @pytest.mark.parametrize(

@@ -92,11 +92,12 @@ def test_a_job_calls_in_shards_on_a_joined_agent(site: Site, app: Application) -
         return [whole(request.body)]
 
     app.respond = echo
-    first = {"url": app.url + "/busy?day=${day}", "json": {"from": "shops"}}
+    first = {"url": app.url + "/busy", "json": {"from": "shops"}}
+    got = {"got": {"task": "first"}}
     tasks = {
         "first": {"http": first, "returns": "json", "retries": 1, "retryDelay": 0},
-        "next": {"http": {"url": app.url, "json": {"from": "got"}}, "params": {"got": {"task": "first"}}, "shards": 2},
-        "list": {"http": {"url": app.url + "?shops=$PARAM_SHOPS"}, "allowFailure": True},
+        "next": {"http": {"url": app.url, "json": {"from": "got"}}, "params": got, "shards": 2},
+        "list": {"http": {"url": app.url + "?got=$PARAM_GOT"}, "params": got, "allowFailure": True},
     }
     with site.client() as client:
         client.put_job("calls", params={"shops": {"type": "list"}}, workflow={"tasks": tasks})
@@ -104,9 +105,8 @@ def test_a_job_calls_in_shards_on_a_joined_agent(site: Site, app: Application) -
         client.wait_for_workflow(run_id, 120)
     ended = site.request("GET", f"/api/v1/tasks/{run_id}.first").json()
     assert (ended["status"], ended["attempt"]) == ("SUCCESS", 2)
-    assert "${day}" in ended["warnings"][0]["message"]
     refused = site.request("GET", f"/api/v1/tasks/{run_id}.list").json()
-    assert task_error_line(refused).startswith("http.url: $PARAM_SHOPS is a list")
+    assert task_error_line(refused).startswith("http.url: $PARAM_GOT is a list")
     assert reason(refused, load_catalogue("en")) == "no expected answer"
     assert [request.body for request in app.received] == [b'["a","$HOME"]'] * 4
     assert [request.headers["Dts-Task-Id"] for request in app.received[:2]] == [f"{run_id}.first"] * 2

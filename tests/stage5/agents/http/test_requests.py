@@ -85,8 +85,17 @@ def test_a_list_is_not_sent_as_text(tmp_path: Path) -> None:
     assert variables.fill_json("json", {"from": "shops"}) == [1]
 
 
-def test_what_looks_like_a_variable_is_noted_unless_a_value_has_it() -> None:
-    variables = Variables({"PARAM_DAY": "${inner}"}, {})
-    mistakes = {"${day}", "$day", "{day}", "{{ day }}", "#{day}", "$TOKEN", "${PARAM_DAY:-1}"}
-    variables.fill_json("json", [*mistakes, "$PARAM_DAY", "$filter", "{id}", "$5"])
-    assert variables.unfilled == mistakes
+@pytest.mark.parametrize(
+    ("text", "advice"), [("$TOKEN", "`secrets`"), ("$PARAM_DYA", "`env`"), ("${day}", "PARAM_DAY")]
+)
+def test_a_call_with_a_missing_variable_sends_nothing(text: str, advice: str, call: Caller, app: Application) -> None:
+    error = call({"url": app.url, "json": [text]}, env={"PARAM_DAY": "1"}).result().error
+    assert f"the task has no variable {text}" in error
+    assert advice in error
+    assert app.received == []
+
+
+def test_other_texts_with_a_dollar_are_sent_as_they_are() -> None:
+    variables = Variables({"PARAM_ID": "$TOKEN"}, {})
+    texts = ["$filter", "$id", "{id}", "$5", "${1}", "${name}"]
+    assert variables.fill_json("json", [*texts, "$PARAM_ID"]) == [*texts, "$TOKEN"]

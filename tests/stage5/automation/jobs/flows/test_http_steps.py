@@ -1,6 +1,8 @@
 """A call gets each parameter with its type, wherever the value comes from."""
 
 import json
+import lzma
+from base64 import b64decode
 from pathlib import Path
 
 import pytest
@@ -61,37 +63,70 @@ def test_values_of_jobs_steps_and_items_keep_their_types(site: Site, tmp_path: P
     ]
 
 
-DOWNLOAD = """
+DOWNLOADS = """
 workflowId: http-download
 tasks:
-  get:
-    http: {url: URL, json: {phone: +4912345, version: "1.10", amount: 10.50}, expect: {text: PK}}
-  send:
-    needs: get
-    content: od -An -v -tx1 $TASK_NEEDS/get/output
+  xz: {http: {url: URL/xz}}
+  csv: {http: {url: URL/csv}, returns: text}
+  wide: {http: {url: URL/wide}}
+  load:
+    needs: [xz, csv, wide]
+    params: {text: {task: csv}}
+    content: cat $TASK_NEEDS/xz/output $TASK_NEEDS/csv/output; printf %s "$PARAM_TEXT"
 """
 
 
-def test_the_next_step_gets_the_bytes_of_a_file(site: Site, tmp_path: Path) -> None:
-    data = b"PK" + bytes(range(256))
+def test_the_next_step_gets_the_bytes_of_a_download_and_its_text(site: Site, tmp_path: Path) -> None:
+    csv = "Müller;5 €"
+    wide = "行 1\n" * 3000
+    answers = {
+        "GET /xz": whole(lzma.compress(b"data"), "Content-Type: text/plain;charset=ISO-8859-1"),
+        "GET /csv": whole(csv.encode("cp1252"), "Content-Type: text/csv; charset=windows-1252"),
+        "GET /wide": whole(f"\ufeff{wide}".encode("utf-16-be"), "Content-Type: text/csv; charset=utf-16"),
+    }
     with serving() as app, site.client() as client:
-        app.answers(whole(data, "Content-Type: application/zip"))
+        app.respond = lambda request: [answers[request.line]]
         file = tmp_path / "download.yaml"
-        file.write_text(DOWNLOAD.replace("URL", app.url))
-        submitted = site.dts("workflow", "submit", file)
-        assert submitted.stderr.count("YAML reads") == 2
-        assert 'write `"+4912345"`' in submitted.stderr
-        assert client.wait("http-download.send", 120).status == "SUCCESS"
-    assert bytes.fromhex(site.dts("logs", "http-download.send").stdout) == data
-    assert app.received[0].body == b'{"phone":4912345,"version":"1.10","amount":10.5}'
+        file.write_text(DOWNLOADS.replace("URL", app.url))
+        site.server.succeeds("workflow", "submit", file)
+        assert client.wait("http-download.load", 120).status == "SUCCESS"
+    loaded = site.request("GET", "/api/v1/tasks/http-download.load/log").json()
+    assert b64decode(loaded["base64"]) == lzma.compress(b"data") + csv.encode("cp1252") + csv.encode()
+    task = "/api/v1/tasks/http-download.wide"
+    first = site.request("GET", f"{task}/log?limit=11").json()
+    rest = site.request("GET", f"{task}/log?offset={first['nextOffset']}").json()
+    assert first["text"] + rest["text"] == wide
+    excerpt = site.request("GET", task).json()["result"]
+    assert excerpt.startswith("行 1\n")
+    assert excerpt.endswith("行 1\n" * 300)
+
+
+SETTLE = """
+workflowId: http-settle
+tasks:
+  settle: {http: {url: URL/settle}, retries: 2, retryDelay: 0}
+  announce: {http: {url: URL/announce}, needs: settle}
+"""
+
+
+def test_a_call_that_says_failed_is_sent_once_and_stops_its_run(site: Site, tmp_path: Path) -> None:
+    with serving() as app, site.client() as client:
+        app.answers(whole(b'{"success": false}'))
+        file = tmp_path / "settle.yaml"
+        file.write_text(SETTLE.replace("URL", app.url))
+        site.server.succeeds("workflow", "submit", file)
+        client.wait("http-settle.announce", 120)
+    assert site.request("GET", "/api/v1/tasks/http-settle.settle").json()["status"] == "FAILED"
+    assert [request.line for request in app.received] == ["GET /settle"]
 
 
 @pytest.mark.parametrize("command", [["apply"], ["schedule", "apply"]])
-def test_applying_a_file_warns_of_a_changed_number(command: list[str], site: Site, tmp_path: Path) -> None:
+def test_applying_a_file_refuses_a_changed_number(command: list[str], site: Site, tmp_path: Path) -> None:
     file = tmp_path / "version.yaml"
     file.write_text("scheduleId: http-version\nevery: 1h\ntask: {http: {url: 'http://a.invalid', json: [1.10]}}")
     done = site.dts(*command, file, "--dry-run")
     assert "task.http.json.0: YAML reads 1.10 as the number 1.1" in done.stdout + done.stderr
+    assert done.returncode != 0
 
 
 def test_a_call_does_not_get_around_a_custom_executor_for_commands(own_site: Site, tmp_path: Path) -> None:
