@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import sys
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy, deepcopy
 from itertools import count, islice
@@ -93,6 +94,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._items: Placeholder | list[Any] | None = None
         self._after: tuple[Step[object], ...] = ()
         self._undoes: tuple[Step[object], ...] = ()
+        self._undone_by: tuple[Step[object], ...] = ()
+        """Its rollbacks and clean-ups, which are in each workflow that has this step."""
         self._lineage = Lineage()
         self._followers = frozenset[str]()
         """The functions of the steps that were written to follow this one: for its failure, or in a discarded copy."""
@@ -133,7 +136,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         return self._copy("after", _after=(*self._after, *steps))
 
     def submit(self, *, workflow_id: str = "") -> FunctionTask[R_co]:
-        """Submit this step and all that it needs as one workflow, and return the task of this step.
+        """Submit this step, all that it needs and their rollbacks as one workflow, and return the task of this step.
 
         Calls with the same `workflow_id` start one workflow. Raises the errors of `Client.submit_workflow`.
         """
@@ -161,7 +164,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         return f"<step {self._function}>"
 
     def _as_task(self) -> dict[str, Any]:
-        if self._params or self._after or self._undoes:
+        if self._params or self._after or self._undoes or self._undone_by:
             raise InvalidTask(
                 f"{self._function}: this step is a workflow, not one task. Write workflow=step, or step.submit()"
             )
@@ -217,6 +220,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         numbers: dict[str, count[int]] = {}
         # No recursion: a chain may have 1,000 steps.
         stack: list[Step[object]] = [self]
+        undoing = deque[Step[object]]()
         while stack:
             if missing := [step for step in stack[-1]._needs() if step not in names]:
                 stack += reversed(missing)
@@ -224,6 +228,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
                 name = re.sub(r".*[:.]|\W", "", step._function, flags=re.ASCII).lstrip("_")[:30] or "step"
                 number = next(numbers.setdefault(name, count(1)))
                 names[step] = name if number == 1 else f"{name}-{number}"
+                undoing += step._undone_by
+            if undoing and not stack:
+                stack.append(undoing.popleft())
         return names
 
     def _copy(self, method: str, **changes: object) -> Self:
@@ -233,6 +240,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
         step._check_unused()
         step._lineage = self._lineage.of_copy(method, sys._getframe(2))
         step._check_needs()
+        for undone in (*self._undoes, *step._undoes):
+            others = [other for other in undone._undone_by if other not in (self, step)]
+            undone._undone_by = (*others, step) if undone in step._undoes else tuple(others)
         return step
 
     def _check_parameters(self, steps: Iterable[Step[object]], job_params: Collection[str]) -> None:

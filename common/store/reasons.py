@@ -88,7 +88,8 @@ def raise_if_refused(answer: str | list[str]) -> str:
     """Return a script's answer unchanged, unless it is a refusal.
 
     Raises QueueFull if a quota is reached. Raises InvalidTask if a retried task would be skipped, because another task
-    of the same workflow step has stopped that step. Raises AlreadyDone if its job has `once`.
+    of the same workflow step has stopped that step, or if the retry can't repeat undone work. Raises AlreadyDone if
+    its job has `once`.
     """
     # A refusal is [kind, detail]. The detail is the id of that other task, or describes the quota.
     if not isinstance(answer, list):
@@ -98,4 +99,10 @@ def raise_if_refused(answer: str | list[str]) -> str:
     if kind == "STOPPED":
         english = "it would be skipped, because {0} has stopped its step. Retry the whole run, or: `dts retry {0}`"
         raise InvalidTask(phrase("flow.stopped", english, detail))
+    if kind == "UNDONE":
+        english = (
+            "{} was undone, and a retry can't repeat it, because its result comes from an earlier run. "
+            "Start from that step with `dts retry RUN --from STEP`, or start a new run"
+        )
+        raise InvalidTask(phrase("flow.undone-copy", english, detail))
     raise QueueFull(decode_refusal(kind, detail))

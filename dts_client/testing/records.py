@@ -10,6 +10,7 @@ from dts_client.errors import InvalidTask
 from dts_client.http import Document, Refused
 from dts_client.status import Status
 from dts_client.task_rules import FAILURE_WITHOUT_NEEDS
+from dts_client.undo_order import WORK, OrderedStep, awaited_steps, undo_order
 
 DEFAULTS: Document = {
     "name": "task",
@@ -57,6 +58,10 @@ class Record:
         self.update(attempt=0, failures=0, lost=0, cancelRequested=False, type=self.task["type"].upper())
         _check_used_fields(self.task)
         self.followers: list[Record] = []
+        self.awaited: list[Record] = []
+        """The steps that a rollback or clean-up waits for, beside its needs."""
+        self.work: list[Record] = []
+        """Those of them whose failure starts a rollback."""
         self.artifacts: Path | None = None
         """The $TASK_ARTIFACTS of its last attempt."""
         self.step: Record | None = None
@@ -158,7 +163,22 @@ def steps_of(workflow_id: str, steps: Document) -> list[Record]:
         if name in used and "forEach" not in step:
             fields.setdefault("returns", "json")
         records.append(Record(f"{workflow_id}.{name}", fields, workflow_id))
+    _add_undo_order(dict(zip(steps, records, strict=True)), needs)
     return records
+
+
+def _add_undo_order(records: dict[str, Record], needs: dict[str, list[str]]) -> None:
+    steps = {}
+    for name, record in records.items():
+        undoes = names_in(record.sent, "undoes")
+        lists_needs = not set(undoes).isdisjoint(names_in(record.sent, "needs"))
+        allows_failure = bool(record.sent.get("allowFailure"))
+        steps[name] = OrderedStep(needs[name], record.task["when"], undoes, lists_needs, allows_failure)
+    order = undo_order(steps)
+    work = [records[name] for name in order.get(WORK, ())]
+    for name in order.keys() & records.keys():
+        records[name].awaited = [records[other] for other in awaited_steps(order, order[name])]
+        records[name].work = work if WORK in order[name] else []
 
 
 def _invalid(why: str) -> Refused:

@@ -32,7 +32,7 @@ class Runner:
                 # A function that submits itself with a delay would never end.
                 delayed = bool(record.task["delay"] or record.task["startAt"])
                 record.held = delayed if current_task.get() else self.holding
-                for need in self._needs(record):
+                for need in self._awaited(record):
                     need.followers.append(record)
 
     def run(self, records: Iterable[Record]) -> None:
@@ -85,27 +85,34 @@ class Runner:
                     raise NeverEnds(f"{task}: the test mode does not run {kinds}. Wait for it with a real server")
                 if record.held:
                     raise NeverEnds(f"{task}; call dts_tasks.run() before you wait for it")
-            records = {need for record in waiting for need in self._needs(record)}
+            records = {need for record in waiting for need in self._awaited(record)}
 
     def _needs(self, record: Record) -> list[Record]:
         return [self.records[task_id] for task_id in record.task["needs"]]
 
+    def _awaited(self, record: Record) -> list[Record]:
+        return [*record.awaited, *self._needs(record)]
+
     def _claim(self, record: Record) -> bool:
         with self.lock:
             ready = record.status is Status.PENDING and record.runnable and not record.held
-            if ready := ready and all(need.status.final for need in self._needs(record)):
+            if ready := ready and all(need.status.final for need in self._awaited(record)):
                 record.update(status=Status.RUNNING)
             return ready
 
     def _start(self, record: Record) -> None:
         causes = [need.cause for need in self._needs(record) if need.cause]
-        failed = [cause for cause in causes if cause.status is Status.FAILED]
+        of_work = [step.cause for step in record.work if step.cause]
+        failed = [cause for cause in (*causes, *of_work) if cause.status is Status.FAILED]
         sources = {name: self.records[f"{record.task['workflow']}.{name}"] for name in sources_of(record.sent)}
         values = Values(record.sent, sources)
         if not {"success": not causes, "failure": failed, "always": True}[record.task["when"]]:
             _skip(record, next(iter(failed or causes), None))
         elif self._has_nothing_to_undo(record):
-            record.skip("skipped: none of the work that it guards has begun")
+            passed_on = next(iter(failed or causes), None) if record.task["when"] == "always" else None
+            record.skip("skipped: none of the work that it guards has begun", passed_on)
+        elif stop := self._failed_rollback_before(record):
+            _skip(record, stop)
         elif skipped := values.skipped_source():
             record.skip(skipped.task["error"], skipped.cause)
         elif not values.condition_holds():
@@ -118,10 +125,12 @@ class Runner:
             call(record, self._needs(record.step or record), self.folder)
 
     def _has_nothing_to_undo(self, record: Record) -> bool:
-        if record.task["when"] != "failure":
-            return False
         steps = [self.records[f"{record.task['workflow']}.{name}"] for name in names_in(record.sent, "undoes")]
         return bool(steps) and not any(part.task["startedAt"] for step in steps for part in step.items or [step])
+
+    def _failed_rollback_before(self, record: Record) -> Record | None:
+        earlier = self._awaited(record) if _is_rollback(record) else []
+        return next((step.cause for step in earlier if _is_rollback(step) and step.cause), None)
 
     def _run_items(self, step: Record, values: Values) -> None:
         shared = {name: value for name, value in step.sent.items() if name not in (*STEP_FIELDS, "needs", "when")}
@@ -147,6 +156,10 @@ class Runner:
         results = [item.task.get("returned") for item in items]
         check_size(results)
         step.end(Status.SUCCESS, returned=results)
+
+
+def _is_rollback(record: Record) -> bool:
+    return record.task["when"] == "failure" and bool(record.sent.get("undoes"))
 
 
 def _skip(record: Record, cause: Record | None) -> None:

@@ -205,7 +205,7 @@ GUARDS: Mapping[str, Guard] = {
     "never-began": Guard(
         stage=5,
         prevents="I50",
-        edits=[Edit(FLOWS, "return not begun_steps_to_undo(task, undone_at or '') and", "return false and")],
+        edits=[Edit(FLOWS, "not has_work_to_undo(undone, task.workflow, undone_at or '')", "false")],
         tasks=[TaskKind(0.1)],
         lists=2,
     ),

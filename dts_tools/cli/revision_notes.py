@@ -7,7 +7,7 @@ from typing import Any
 
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import SEARCHED, older_revision_notes, retried_runs
-from common.features.stage5.run_warnings import AT_START, NEWER_RUN, ROLLED_BACK, repeat_messages
+from common.features.stage5.run_warnings import AT_START, NEWER_RUN, repeat_messages
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.features.workflows.steps import with_steps
@@ -65,7 +65,7 @@ def retry_warnings(connection: TaskConnection, *, task_ids: Sequence[str] = (), 
         run_ids = {workflow_id, *(task.workflow for task in tasks)}
         for run_id in sorted(filter(None, run_ids)):
             for warning in (connection.tasks.workflow(run_id) or {}).get("warnings", ()):
-                if warning["kind"] in (NEWER_RUN, ROLLED_BACK, *AT_START):
+                if warning["kind"] in (NEWER_RUN, *AT_START):
                     yield f"Warning: {warning['message']}."
 
 

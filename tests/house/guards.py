@@ -22,12 +22,12 @@ GUARDS = (
         ),
     ),
     *tested_by(
-        "stage5/automation/jobs/flows/test_undoes.py::test_the_advised_line_decides_and_ends_the_warnings",
+        "stage5/automation/jobs/flows/test_undoes.py::test_a_rollback_runs_only_if_a_step_that_it_undoes_has_begun",
         (
             "rollback: only if a step that it undoes has begun",
             "stage5_ops/automation/jobs/flows/scripts/handlers.lua",
-            "return not begun_steps_to_undo(task, undone_at or '') and",
-            "return false and",
+            "not has_work_to_undo(undone, task.workflow, undone_at or '')",
+            "false",
         ),
     ),
     *tested_by(

@@ -27,11 +27,8 @@ PARTIAL_ARTIFACTS = "partial-artifacts"
 TWO_RATES = "two-rates"
 OUTPUT_LOST = "output-lost"
 ALLOWED_FAILURE = "allowed-failure"
-NOTHING_BEGUN = "nothing-begun"
-ROLLBACK_SKIPPED = "rollback-skipped"
-UNCLEAR_ROLLBACK = "unclear-rollback"
 OLDER_REVISION = "older-revision"
-ROLLED_BACK, NEWER_RUN, RESTORED = "rolled-back", "newer-run", "restored"
+NEWER_RUN, RESTORED = "newer-run", "restored"
 OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
 WAIVED = "waived"
 OTHER_DAY = "other-day"
@@ -39,6 +36,8 @@ DURING_PAUSE = "during-pause"
 REPEATS = "repeats"
 AT_START = (OVERLAP, NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
+_OF_OLDER_RUNS = ("nothing-begun", "rollback-skipped", "unclear-rollback", "rolled-back")
+"""The kinds about rollbacks that only stored runs have. Their records name a `step`."""
 Warnings = tuple[RunWarning, ...]
 
 
@@ -74,7 +73,7 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
     warnings = decode_warnings(fields.get("warnings"))
     if fields.get("status") == "SUCCESS" or not warnings:
         return warnings
-    in_any_status = (DROPPED, TWO_RATES, ROLLBACK_SKIPPED, UNCLEAR_ROLLBACK, OUTPUT_LOST, DURING_PAUSE, REPEATS)
+    in_any_status = (DROPPED, TWO_RATES, *_OF_OLDER_RUNS, OUTPUT_LOST, DURING_PAUSE, REPEATS)
     return tuple(warning for warning in warnings if warning.kind in (*in_any_status, *AT_START))
 
 
@@ -100,12 +99,6 @@ def clean_up_skipped(step: str, when: str) -> str:
         "give that reference a `default`"
     )
     return phrase("run-warning.clean-up", english, step, when)
-
-
-def undoes_advice(likely: Sequence[str], earlier: Sequence[str]) -> str:
-    """Return the line with which a rollback says what it undoes. Only its author knows about the `earlier` steps."""
-    english = "Write `{}`, and add each of these steps that it undoes too, like a canary: {}"
-    return phrase("undoes.write", english, f"undoes: [{', '.join(likely)}]", ", ".join(earlier))
 
 
 def newer_run(name: str) -> str:
@@ -173,9 +166,11 @@ def _message(record: Mapping[str, Any]) -> str:
         return phrase("in-field", "{}: {}", record["inner"], _message({**record, "inner": ""}))
     if record["kind"] == CLEAN_UP_SKIPPED:
         return clean_up_skipped(record["step"], record.get("when", "always"))
-    if record["kind"] in (ALLOWED_FAILURE, NOTHING_BEGUN, ROLLBACK_SKIPPED, UNCLEAR_ROLLBACK, SUBTASK_FAILED, WAIVED):
+    if record["kind"] in _OF_OLDER_RUNS:
+        return f"{record['step']}: {record.get('message', 'a retry did not repeat the steps that it had undone')}"
+    if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED, WAIVED):
         return _about_failure(record)
-    if record["kind"] in (STALE_VALUE, ROLLED_BACK, NEWER_RUN, RESTORED, OLDER_REVISION, REPEATS):
+    if record["kind"] in (STALE_VALUE, NEWER_RUN, RESTORED, OLDER_REVISION, REPEATS):
         return _about_old_work(record)
     if record["kind"] in (*AT_START, PARTIAL_ARTIFACTS, TWO_RATES, DURING_PAUSE):
         return _about_start(record)
@@ -234,21 +229,6 @@ def _about_failure(record: Mapping[str, Any]) -> str:
     if record["kind"] == WAIVED:
         english = "{} did not succeed in {}, and {} has waived it"
         return phrase("run-warning.waived", english, record["step"], record["run"], record["by"])
-    if record["kind"] == NOTHING_BEGUN:
-        english = (
-            "{} ran although none of the work that it guards had begun. "
-            "If it is a rollback, check what it undid, and name the steps that it is for in `undoes`"
-        )
-        return phrase("run-warning.nothing-begun", english, record["step"])
-    if record["kind"] == UNCLEAR_ROLLBACK:
-        english = "{} ran although no rollout had begun; check what it undid. {}"
-        advice: str = phrase("undoes.name", "Name the steps that it is for in `undoes`")
-        if "likely" in record:
-            advice = undoes_advice(record["likely"], record["earlier"])
-        return phrase("run-warning.unclear-rollback", english, record["step"], advice)
-    if record["kind"] == ROLLBACK_SKIPPED:
-        english = "{} was skipped, although {} had begun; check whether something must be undone"
-        return phrase("run-warning.rollback-skipped", english, record["step"], ", ".join(record["begun"]))
     count, ids = record["count"], record["ids"]
     english = "{} of its subtasks did not succeed: {}. `dts retry ID` runs one again"
     return phrase("family.failed", english, count, ", ".join([*ids, "…"][:count]))
@@ -266,18 +246,6 @@ def _about_old_work(record: Mapping[str, Any]) -> str:
         return phrase("run-warning.replaced", english, listed, record["newer"])
     if record["kind"] == NEWER_RUN:
         return newer_run(record["newer"])
-    if record["kind"] == ROLLED_BACK and (tasks := record.get("undone")):
-        english = (
-            "{} has undone {}, whose result comes from an earlier run, so the retry did not repeat it; start a new run"
-        )
-        return phrase("run-warning.undone", english, record["step"], ", ".join(tasks))
-    if record["kind"] == ROLLED_BACK:
-        english = (
-            "{} ran on {}, and the retry did not repeat the tasks that had succeeded there. If it undid them, "
-            "start a new run. With `{}` on that step, a retry redoes such machines"
-        )
-        machines = ", ".join(record["machines"])
-        return phrase("run-warning.rolled-back", english, record["step"], machines, "onEach: {reached: STEP}")
     english = (
         "it used the value that {} had before a retry, and was not repeated; if that value has changed, start a new run"
     )

@@ -12,13 +12,9 @@ from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
-from common.features.workflows.clean_ups import early_clean_ups
 from common.features.workflows.plain_references import plain_references
-from common.features.workflows.rollbacks import Steps, unclear_rollbacks
-from common.features.workflows.step_graph import StepGraph
+from common.features.workflows.rollbacks import unclear_rollbacks
 from common.features.workflows.step_spec import WorkflowTaskSpec
-from common.features.workflows.undo_order import AdvisedOrder, undone_by
-from common.features.workflows.unseen_failures import unseen_failures
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import parameter_in
@@ -76,16 +72,7 @@ def task_mistakes(
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     path_of_steps = next(iter(tasks), ())[:-1]
     yield from unclear_rollbacks(path_of_steps, steps)
-    yield from _undoing_mistakes(path_of_steps, steps)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
-
-
-def _undoing_mistakes(path: Path, steps: Steps) -> Iterator[Mistake]:
-    """Yield the missing needs of rollbacks and clean-ups. They share an order, so that their advice fits together."""
-    if any(map(undone_by, steps.values())):
-        order = AdvisedOrder(StepGraph(steps))
-        yield from unseen_failures(path, order)
-        yield from early_clean_ups(path, order)
 
 
 def _steps_in_call(path: Path, call: HttpCall, steps: Collection[str]) -> Iterator[Mistake]:
@@ -113,7 +100,7 @@ def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, Tas
             )
             yield Mistake((*path, "needs"), "needs", phrase("effect.needs-clean-up", english, step.needs[0]))
         return
-    if step.when == "failure" and all(getattr(need, "allow_failure", False) for need in needed):
+    if step.when == "failure" and not any(map(_can_fail_run, _steps_that_start(step, needed, tasks))):
         english = "a failure of {} does not start this step; remove `allowFailure` there, or need another step"
         yield Mistake((*path, "when"), "when", phrase("effect.allowed-failure", english, step.needs[0]))
     # If the work has the same condition and lacks its value, there is nothing to clean up.
@@ -126,6 +113,19 @@ def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, Tas
             mend = "`default` (Python: `value_or`)" if step.type == CALL else "`default`"
             why = phrase("effect.no-default", english, repr(reference.task), step.when, mend)
             yield Mistake((*path, *subpath), reference.task, why)
+
+
+def _steps_that_start(
+    step: WorkflowTaskSpec, needed: list[TaskSpec], tasks: Mapping[Path, TaskSpec]
+) -> Iterator[TaskSpec]:
+    """Yield the steps whose failure starts a step with `when: failure`."""
+    yield from needed
+    if step.undoes and set(step.undoes).isdisjoint(step.written_needs):
+        yield from (task for task in tasks.values() if task.when != "failure")
+
+
+def _can_fail_run(step: TaskSpec) -> bool:
+    return not getattr(step, "allow_failure", False)
 
 
 def _continues(step: WorkflowTaskSpec, source: TaskSpec) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from common.domain.task_limits import CALL
 from common.features.stage5.flows.steps import FOR_EACH, JOB, REUSE, StepPlan
 from common.features.workflows.expansion import AgentSelection
-from common.features.workflows.rollbacks import rollback_fields
+from common.features.workflows.rollbacks import undone_steps
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
 from dts_client.list_params import is_element
@@ -43,8 +43,9 @@ def step_fields(workflow: Workflow, each: Mapping[str, AgentSelection]) -> dict[
             ).fields()
         if step.allow_failure:
             found[name] = [*found.get(name, ()), "allowFailure", "1", "linked", "1", "stage5", "1"]
-        if of_rollback := rollback_fields(workflow.tasks, name):
-            found[name] = [*found.get(name, ()), *of_rollback]
+        # An empty field tells an alarm from a rollback of an older run (old_rollbacks.lua).
+        if (undone := undone_steps(workflow.tasks, name)) or step.when == "failure":
+            found[name] = [*found.get(name, ()), "undoes", " ".join(undone)]
     return found
 
 

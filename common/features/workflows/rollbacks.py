@@ -1,118 +1,102 @@
-"""What a rollback undoes: the steps in its `undoes`, or else what its `needs` suggest.
+"""What the rollbacks and clean-ups of a workflow undo, and what they wait for.
 
-handlers.lua decides whether a rollback runs. A rollout is a step that works on several machines.
+undo_order.lua holds them back, and handlers.lua decides whether they run. A rollout is a step that works on machines.
 """
 
-from collections.abc import Callable, Iterator, Mapping
-from itertools import takewhile
-from typing import NamedTuple
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from common.features.admission.mistake import Mistake, Path
-from common.features.stage5.run_warnings import UNCLEAR_ROLLBACK, encode_warnings, undoes_advice
 from common.features.workflows.step_spec import WorkflowTaskSpec
-from common.text.formatting import compact_json
 from common.text.phrases import phrase
+from dts_client.undo_order import Order, OrderedStep, undo_order
 
-MOST_NAMED = 20
 Steps = Mapping[str, WorkflowTaskSpec]
 IsRollout = Callable[[WorkflowTaskSpec], bool]
+Graph = Mapping[str, Collection[str]]
+"""The nodes that each node waits for."""
 
 
-class Doubt(NamedTuple):
-    """The steps that a rollback without `undoes` may be meant for."""
-
-    likely: list[str]
-    """The nearest rollouts before it. Without any, the last steps that it names."""
-    earlier: list[str]
-    """The other steps before those, like a build or a canary. Of many, it has only the last ones."""
+def _is_rollout(step: WorkflowTaskSpec) -> bool:
+    return step.is_rollout
 
 
-def rollback_fields(steps: Steps, name: str) -> list[str]:
-    """Return the fields and values that handlers.lua needs in each task of this step."""
+def undone_steps(steps: Steps, name: str, is_rollout: IsRollout = _is_rollout) -> list[str]:
+    """Return the steps that a step undoes. A stored rollback on machines may not name them."""
     step = steps[name]
-    if step.undoes:
-        return ["undoes", " ".join(step.undoes)]
-    if not step.may_be_unclear_rollback:
+    if step.undoes is not None or step.when != "failure" or not is_rollout(step):
+        return step.undoes or []
+    if step.reached:
+        return [step.reached]
+    needs = step.written_needs or step.needs
+    if all(steps[need].when != "success" for need in needs):
+        # It is the fallback of another rollback.
         return []
-    fields = []
-    if value_needs := _value_needs(step):
-        fields += ["valueNeeds", compact_json(value_needs)]
-    if doubt := _find_doubt(steps, name, _has_on_each):
-        record = {"kind": UNCLEAR_ROLLBACK, "step": name, "message": "a rollback ran although no rollout had begun"}
-        fields += ["ifUnclear", encode_warnings([record | doubt._asdict()])]
-    return fields
-
-
-def unclear_rollbacks(path: Path, steps: Steps, is_rollout: IsRollout | None = None) -> Iterator[Mistake]:
-    """Yield a mistake for each rollback that may undo a release which has not begun. `path` leads to the steps.
-
-    Whether a step with `job` is a rollout depends on that job. So with `is_rollout`, this checks the rollbacks that are
-    such a step or come after one. Without it, this checks all others.
-    """
-    knows_jobs = is_rollout is not None
-    is_rollout = is_rollout or _has_on_each
-    for name, step in steps.items():
-        if not step.may_be_unclear_rollback:
-            continue
-        depends_on_jobs = any(steps[other].job for other in (name, *_steps_before(steps, [name])))
-        if depends_on_jobs != knows_jobs or not is_rollout(step):
-            continue
-        if doubt := _find_doubt(steps, name, is_rollout):
-            english = "this rollback does not say what it undoes, so it may undo a release that never began. {}"
-            why = phrase("effect.unclear-rollback", english, undoes_advice(*doubt))
-            yield Mistake((*path, name, "needs"), "needs", why)
-
-
-def _has_on_each(step: WorkflowTaskSpec) -> bool:
-    return bool(step.on_each)
-
-
-def _find_doubt(steps: Steps, name: str, is_rollout: IsRollout) -> Doubt | None:
-    """Return None if a rollback can only be meant for the steps that start it."""
-    step = steps[name]
-    nearest = {need: _nearest_rollouts(steps, need, is_rollout) for need in step.needs}
-    rollouts = {rollout for need in step.written_needs for rollout in nearest[need]}
-    # A step before the rollouts starts it if it names that step, and so does a rollout whose value it only uses.
-    others = {need for need in step.written_needs if not nearest[need] and steps[need].when == "success"}
-    others |= {rollout for found in nearest.values() for rollout in found} - rollouts
-    # Without any rollout, each earlier step starts it, because a skipped step stands for the steps that it needs.
-    if rollouts and not others:
-        return None
-    likely = rollouts or set(step.written_needs) - _steps_before(steps, step.written_needs)
-    candidates = (others | _steps_before(steps, [*likely, *others])) - likely
-    earlier = [other for other in steps if other in candidates and steps[other].when == "success"]
-    return Doubt([other for other in steps if other in likely], earlier[-MOST_NAMED:]) if earlier else None
-
-
-def _steps_before(steps: Steps, names: list[str]) -> set[str]:
-    return _reachable(steps, [need for name in names for need in steps[name].needs], lambda _: False)
-
-
-def _nearest_rollouts(steps: Steps, name: str, is_rollout: IsRollout) -> set[str]:
-    """Return this step if it is a rollout, or else the last rollout on each path that leads to it."""
 
     def is_work_on_machines(other: str) -> bool:
         return steps[other].when == "success" and is_rollout(steps[other])
 
-    return set(filter(is_work_on_machines, _reachable(steps, [name], is_work_on_machines)))
+    nearest = _reachable(needs, lambda other: () if is_work_on_machines(other) else steps[other].needs)
+    if rollouts := sorted(filter(is_work_on_machines, nearest)):
+        return rollouts
+    earlier = _reachable([need for other in needs for need in steps[other].needs], lambda other: steps[other].needs)
+    return [need for need in needs if need not in earlier]
 
 
-def _reachable(steps: Steps, names: list[str], stops_at: Callable[[str], bool]) -> set[str]:
-    """Return these steps and all that they need, but not the needs of a step for which `stops_at` is true."""
+def unclear_rollbacks(path: Path, steps: Steps, is_rollout: IsRollout = _is_rollout) -> Iterator[Mistake]:
+    """Yield a mistake for each step that works on machines after a failure, and does not say what it undoes."""
+    for name, step in steps.items():
+        if step.when == "failure" and step.undoes is None and is_rollout(step):
+            english = (
+                "this step works on machines after a failure, so it must say what it undoes. Write `undoes: [{}]`, "
+                "and add each other step that it reverts, like a canary. If it is no rollback, write `undoes: []`"
+            )
+            likely = undone_steps(steps, name, is_rollout) or ["STEP"]
+            yield Mistake((*path, name, "when"), "when", phrase("effect.unclear-rollback", english, ", ".join(likely)))
+
+
+def order_of(steps: Steps) -> Order:
+    """Return what the rollbacks and clean-ups wait for, beside their `needs`."""
+    ordered = {}
+    for name, step in steps.items():
+        undone = undone_steps(steps, name)
+        # A stored step with `reached` and without `undoes` does not show who has added that step to its `needs`.
+        written = step.needs if step.reached and step.undoes is None else step.written_needs
+        lists_needs = not set(undone).isdisjoint(written)
+        ordered[name] = OrderedStep(step.needs, step.when, undone, lists_needs, step.allow_failure)
+    return undo_order(ordered)
+
+
+def order_fields(steps: Steps) -> list[str]:
+    """Return the field and value that undo_order.lua reads in the workflow's hash, if it needs them."""
+    lines = "".join(f"\n{node} {' '.join(waits)}" for node, waits in order_of(steps).items())
+    return ["undoOrder", lines] if lines else []
+
+
+def graph_of(steps: Steps) -> Graph:
+    """Return what each step waits for, because of its `needs` or its `undoes`. It has the order's junctions too."""
+    order = order_of(steps)
+    return order | {name: [*step.needs, *order.get(name, ())] for name, step in steps.items()}
+
+
+def with_earlier(graph: Graph, names: Collection[str]) -> set[str]:
+    """Return these nodes and all that they wait for."""
+    return _reachable(names, graph.__getitem__)
+
+
+def with_later(graph: Graph, names: Collection[str]) -> set[str]:
+    """Return these nodes and all that wait for them."""
+    awaited_by = defaultdict(list)
+    for node, waits in graph.items():
+        for other in waits:
+            awaited_by[other].append(node)
+    return _reachable(names, awaited_by.__getitem__)
+
+
+def _reachable(names: Collection[str], neighbours: Callable[[str], Collection[str]]) -> set[str]:
     found = set[str]()
     level = set(names)
     while level:
         found |= level
-        level = {need for name in level if not stops_at(name) for need in steps[name].needs} - found
+        level = {other for name in level for other in neighbours(name)} - found
     return found
-
-
-def _value_needs(step: WorkflowTaskSpec) -> dict[str, str]:
-    """Return whether a rollback has `named` the steps whose values it uses in its `needs`, or left them `unnamed`.
-
-    Definitions that were stored before 0.22.0 have all those steps at the end of `needs`, whether or not their author
-    wrote them. A step in that place gets no entry, so that such a definition keeps its result.
-    """
-    sources = [reference.task for reference in step.references.values() if reference.task]
-    at_the_end = set(takewhile(sources.__contains__, reversed(step.written_needs)))
-    return {name: "named" if name in step.written_needs else "unnamed" for name in sources if name not in at_the_end}

@@ -65,8 +65,8 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     )
     require_all: bool = Field(False, description="with onEach: no joined agent with its labels is missing (stage 5)")
     allow_failure: bool = Field(False, description="if it fails, the run goes on and gets a warning (stage 5)")
-    undoes: list[Annotated[str, Field(min_length=1, max_length=100)]] = Field(
-        default_factory=list,
+    undoes: list[Annotated[str, Field(min_length=1, max_length=100)]] | None = Field(
+        None,
         max_length=MAX_NEEDS,
         description="the steps that this rollback or clean-up reverts; a retry then repeats them (stage 5)",
     )
@@ -116,7 +116,16 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
     @property
     def may_be_unclear_rollback(self) -> bool:
         """Whether it may work on machines after a failure, and does not say what it undoes."""
-        return self.when == "failure" and bool(self.on_each or self.job) and not (self.reached or self.undoes)
+        return self.when == "failure" and bool(self.on_each or self.job) and not self.reached and self.undoes is None
+
+    @property
+    def is_rollout(self) -> bool:
+        """Whether it has `onEach`, or is a resolved step whose job has such a step at any depth."""
+        return bool(self.on_each or vars(self).get("_starts_rollout"))
+
+    def starting_rollout(self) -> Self:
+        """Return a copy with the mark that its job is a rollout."""
+        return self._marked("_starts_rollout", mark=True)
 
     @property
     def reached(self) -> str:
@@ -197,7 +206,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
 
     @model_validator(mode="after")
     def _needs_its_sources(self) -> Self:
-        named = [self.reached, *self.undoes, *(reference.task for reference in self.references.values())]
+        named = [self.reached, *(self.undoes or ()), *(reference.task for reference in self.references.values())]
         if sources := list(filter(None, named)):
             # pydantic calls this again for a step that is passed as an object.
             vars(self).setdefault("_written_needs", self.needs)
@@ -238,7 +247,7 @@ class WorkflowTaskSpec(TaskSpec, MayBeRun, HasOwnFields):
         if self.undoes and self.when == "success":
             english = "write `when: failure` beside it for a rollback, or `when: always` for a clean-up"
             raise BadField(("undoes",), phrase("reference.undoes-when", english))
-        others = [name for name in self.undoes if name != self.reached]
+        others = [name for name in self.undoes or () if name != self.reached]
         if self.reached and others:
             english = (
                 "with `reached`, this step runs only where {0} has begun, so it would miss {1}. "

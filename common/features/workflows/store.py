@@ -40,9 +40,9 @@ from common.features.workflows.expansion import (
 from common.features.workflows.function_names import workflow_name
 from common.features.workflows.left_out import agent_of, joined_agents, left_out_warnings, returning_agents
 from common.features.workflows.plans import step_fields
+from common.features.workflows.rollbacks import order_fields
 from common.features.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
 from common.features.workflows.steps import display_name
-from common.features.workflows.unused_rollbacks import unused_rollbacks
 from common.features.workflows.workflow import Workflow
 from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
@@ -170,8 +170,7 @@ class StoredWorkflow(StoredRun):
 
     def warnings(self, tasks: Sequence[WorkflowTaskState]) -> Warnings:
         """Return the workflow's own warnings, and the warnings of its tasks."""
-        own = "".join(unused_rollbacks(tasks, self.each, self.warnings_json)) + self.warnings_json
-        return workflow_warnings(own, ((task.name, task.warnings) for task in tasks))
+        return workflow_warnings(self.warnings_json, ((task.name, task.warnings) for task in tasks))
 
 
 class WorkflowOperations(TaskWriter):
@@ -217,6 +216,7 @@ class WorkflowOperations(TaskWriter):
         left_out = left_out_warnings(self._redis, self.keys, workflow_id, workflow, each)
         own += warning_fields(own, workflow.start_warnings + left_out)
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
+        own += order_fields(workflow.tasks)
         args += [len(own), *own]
         for task_id, digest, fields in self.new_tasks(workflow_id, workflow, each, agents):
             args += [task_id, digest, len(fields), *fields]

@@ -116,7 +116,9 @@ class Workflow(MayBeRun):
                     "for a clean-up, `when: always`; for a further step, the same `onEach` as in {}"
                 )
                 raise BadField(("tasks", name, "when"), phrase("reference.reached-when", english, task.reached))
-            if source and source.allow_failure and task.when == "failure" and task.needs == [task.reached]:
+            sees_all_failures = task.undoes and not task.written_needs
+            sees_only_source = task.needs == [task.reached] and not sees_all_failures
+            if source and source.allow_failure and task.when == "failure" and sees_only_source:
                 english = "this step would never run, because {} has allowFailure; remove that, or this step"
                 raise BadField(("tasks", name, "when"), phrase("reference.never-fails", english, repr(task.reached)))
         return self
@@ -222,7 +224,7 @@ def _in_lists(task: WorkflowTaskSpec) -> set[str]:
 def _path_of_need(task: WorkflowTaskSpec, need: str) -> tuple[str, ...]:
     if need == task.reached:
         return "onEach", "reached"
-    if need in task.undoes:
+    if need in (task.undoes or ()):
         return ("undoes",)
     return next((need_path for need_path, reference in task.references.items() if reference.task == need), ("needs",))
 

@@ -58,6 +58,7 @@ local Time = require 'lib.time'
 local Timers = require 'stage5_ops.base.store.scripts.timers'
 local Trust = require 'stage5_ops.base.store.scripts.trust'
 local Turns = require 'stage5_ops.base.store.scripts.turns'
+local UndoOrder = require 'stage5_ops.automation.jobs.flows.scripts.undo_order'
 local Used = require 'stage5_ops.base.store.scripts.used'
 local Values = require 'stage5_ops.history.artifacts.scripts.values'
 local Wait = require 'stage5_ops.agents.unreachable.scripts.wait'
@@ -78,7 +79,7 @@ Hooks.fields.ending = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 
 Hooks.fields.claim = { 'stage5', 'project' }
 Hooks.fields.promote = { 'unapproved', 'unresolved', 'ancestry' }
 Hooks.fields.judge = { 'unapproved', 'group', 'unresolved', 'itemOf', 'parked', 'reached', 'behind', 'undoesSince',
-  'inLineSince' }
+  'inLineSince', 'undoes' }
 Hooks.fields.need = { 'stub', 'outputLeft', 'deleted' }
 Hooks.fields.log = { 'outputLeft' }
 Hooks.fields.purge = { 'job', 'ancestry' }
@@ -193,6 +194,14 @@ function Hooks.reserve.retry(plan, first, call)
     RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
   end
   return refusal
+end
+
+-- All needed tasks have ended with these `causes`. Returns another task to wait for, or nil and the causes that count.
+function Hooks.reserve.turn(task, causes)
+  if task.undoes and task.undoes ~= '' then
+    return UndoOrder.await_turn(task, causes)
+  end
+  return nil, causes
 end
 
 -- All needed tasks have ended. Requests their results from the archive, and returns a task whose result is not back yet.
@@ -326,7 +335,7 @@ function Hooks.pass_or_hold.before_judging(task)
   if task.parked then
     Queue.check_later(task.id, 12 * Queue.RECHECK_MS)
   elseif task.itemOf then
-    task.needs, task.when = '[]', 'success' -- Its step has judged them.
+    task.needs, task.when, task.undoes = '[]', 'success', nil -- Its step has judged them.
   end
   return not task.parked
 end
@@ -753,6 +762,11 @@ function Hooks.may_retry.dependents(key)
   return group and (status == 'FAILED' or waves) and RetryPlans.skipped_members(group) or {}
 end
 
+-- Returns the ids of the tasks of its workflow that wait for this one, although they don't need it.
+function Hooks.may_retry.waiting_steps(id, workflow, plan)
+  return workflow and UndoOrder.waiting_tasks(id, workflow, plan) or {}
+end
+
 -- The plan has reached a task with `when: failure`. May add followers.
 function Hooks.may_retry.clean_up(id, workflow, plan)
   return Rollbacks.redo_undone(id, workflow, plan)
@@ -816,6 +830,7 @@ end
 function Hooks.retried.task(task, call)
   if task.workflow then
     Beginnings.keep_beginning(task)
+    UndoOrder.forget_states(task.workflow)
   end
   if task.workflow and task.needs and (task.when or 'success') ~= 'success' then
     Handlers.on_retry(task)
@@ -860,9 +875,6 @@ function Hooks.retried.plan(plan, reopened)
   end
   if plan.kept[1] then
     Warnings.warn_of_stale_values(plan.kept, reopened)
-  end
-  if plan.clean_ups then
-    Rollbacks.check_plain_rollbacks(plan)
   end
 end
 

@@ -70,8 +70,8 @@ local function graph_of(workflow)
   return graphs[workflow]
 end
 
--- Returns lists of the tasks that depend on this one: those outside of workflows, a hook's, and those of its workflow.
-local function dependents_of(id)
+-- Returns lists of the tasks that depend on this one: those outside of workflows, the hooks', and those of its workflow.
+local function dependents_of(id, plan)
   local task, outside = key_of(id), {}
   for _, other in ipairs(redis.pcall('SMEMBERS', task .. ':needed')) do
     -- The id may belong to a new task by now.
@@ -80,7 +80,8 @@ local function dependents_of(id)
     end
   end
   local workflow = hmget(task, 'workflow')
-  return { outside, Hooks.may_retry.dependents(task), unpack(workflow and graph_of(workflow)[id] or {}) }
+  local waiting = Hooks.may_retry.waiting_steps(id, workflow, plan)
+  return { outside, Hooks.may_retry.dependents(task), waiting, unpack(workflow and graph_of(workflow)[id] or {}) }
 end
 
 -- Returns whether a skipped task will be skipped again, because its cause has not changed.
@@ -106,7 +107,7 @@ local function plan_for(ids)
   end
   local at = 1
   while queue[at] do
-    for _, list in ipairs(dependents_of(queue[at])) do
+    for _, list in ipairs(dependents_of(queue[at], plan)) do
       for _, id in ipairs(seen[list] and {} or list) do
         local status, waits, reason, when, deleted, workflow =
           hmget(key_of(id), 'status', 'waitsFor', 'reason', 'when', 'deleted', 'workflow')

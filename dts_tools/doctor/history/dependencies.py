@@ -50,7 +50,7 @@ class DependencyCheck:
             self._judged[life.task_id, life.created] = (
                 stored.needs,
                 entries,
-                stored.status is Status.PENDING and not (stored.held or stored.behind),
+                stored.status is Status.PENDING and not (stored.held or stored.behind or _awaits_turn(stored)),
             )
         yield from _allowed_rightly(life, stored)
         if stored.needs or stored.group:
@@ -81,6 +81,11 @@ class DependencyCheck:
             for task_id, lives in self._ends.items()
             if (kept := [life for life in lives if task_id in needed or life[0][-1] >= before or not life[1][-1].final])
         }
+
+
+def _awaits_turn(stored: StoredTask) -> bool:
+    """Return whether a rollback or clean-up waits for a task that it does not need."""
+    return bool(stored.undoes) and stored.waits_for not in stored.needs
 
 
 def _meant(lives: list[_Changes], created: float) -> _Changes:

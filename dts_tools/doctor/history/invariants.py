@@ -89,7 +89,7 @@ I48 = Invariant("I48", "a child run has the revisions that its step has recorded
 I49 = Invariant(
     "I49", "only a running attempt stores progress; later ones get it, until a manual retry", more=RecordKind.JOURNAL
 )
-I50 = Invariant("I50", "a rollback with undoes, onEach or a retry runs only if work has begun; a skip then warns")
+I50 = Invariant("I50", "a failed run undoes all work that has begun, and no other, in reverse order")
 I51 = Invariant("I51", "attempts start no faster than their rates allow")
 I52 = Invariant("I52", "the work of a failed run that a schedule caused is done, open or closed")
 I53 = Invariant("I53", "no schedule, followed run, webhook or repair starts a run of a paused job")

@@ -56,7 +56,8 @@ class RollbackCheck:
                     yield from _check(task_id, stored, entries, members[stored.reached][1])
                     if stored.undoes_since and rollbacks[stored.reached] == 1:
                         yield from _undone_twice(task_id, stored, entries, members[stored.reached][1])
-                for entry in entries:
+                # A rollback or clean-up also follows steps that it does not need.
+                for entry in () if stored.undoes else entries:
                     if follows_rollback(task_id, stored, entry) and entry.before is Status.SUCCESS:
                         cause = members.get(entry.more["follows"])
                         if cause and not (_is_for(cause[0], task_id) and _may_have_begun(cause[1], entry.at)):
@@ -65,7 +66,7 @@ class RollbackCheck:
 
 def _is_for(rollback: StoredTask, task_id: str) -> bool:
     """handlers.py checks that `undoes` names the task's step."""
-    return rollback.reached == task_id or (bool(rollback.undoes) and not rollback.reached)
+    return rollback.reached == task_id or (rollback.when in ("failure", "always") and not rollback.reached)
 
 
 def _check(task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequence[Entry]) -> Iterator[Violation]:
@@ -78,7 +79,7 @@ def _check(task_id: str, stored: StoredTask, own: Sequence[Entry], rollout: Sequ
             since = max((end.at for end in own if end.after is Status.SUCCESS and end.at <= entry.at), default=0.0)
             if any(since < start.at < entry.at for start in real_starts(rollout)):
                 seen = f"it was skipped, although {stored.reached} had begun"
-        elif stored.when == "failure" and entry in real_starts(own):
+        elif stored.when == "failure" and stored.undoes and entry in real_starts(own):
             undone_at = entry.at
         elif undone_at and "follows" in entry.more and not any(undone_at <= at <= entry.at for at in retries):
             seen = f"it has rolled {stored.reached} back, but the retry did not redo that task"

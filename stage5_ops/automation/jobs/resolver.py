@@ -10,6 +10,7 @@ from common.domain.errors import InvalidSchedule, InvalidWorkflow, Unavailable
 from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.mistake import Mistake
+from common.features.admission.refusal import refuse
 from common.features.admission.work import Way
 from common.features.schedules.runs import BACKFILL, MANUAL, PendingRun
 from common.features.schedules.schedule import Schedule
@@ -18,6 +19,7 @@ from common.features.stage5.teams.store import read_projects
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.stage5.trust import Trust
 from common.features.workflows.admission import admit_run
+from common.features.workflows.rollbacks import unclear_rollbacks
 from common.features.workflows.stage5 import Jobs as WorkflowJobs
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
@@ -112,7 +114,14 @@ class Resolver(ScheduleJobs, WorkflowJobs):
             self._store.await_replicas()
             same = digest == workflow.digest() and not self._was_removed(workflow_id, workflow.project)
             return Submitted(workflow_id, Answer.SAME if same else Answer.CONFLICT)
-        return self._put(workflow_id, partial(self._resolved, workflow), by)
+
+        def build(request: RunRequest) -> Workflow:
+            resolved = self._resolved(workflow, request)
+            # Only now is it known which of its jobs work on machines.
+            refuse(unclear_rollbacks(("tasks",), resolved.tasks), InvalidWorkflow)
+            return resolved
+
+        return self._put(workflow_id, build, by)
 
     def put_copy(self, workflow_id: str, stored: StoredWorkflow, by: str, *, followers: bool = True) -> Submitted:
         return self._put(workflow_id, partial(self._copy, stored), by, followers=followers)

@@ -1,4 +1,4 @@
-"""Finds the unclear rollbacks around steps that name jobs, which may be rollouts themselves."""
+"""Finds the rollbacks that work on machines through the jobs that they name, and don't say what they undo."""
 
 from collections.abc import Iterator, Mapping
 from functools import cache
@@ -30,5 +30,7 @@ def rollback_mistakes(definition: Job | Schedule, definitions: Definitions) -> I
         jobs = (step.job, *paths_from(step.job, named_jobs))
         return any(inner.get("onEach") for job_id in jobs for inner in steps_of(job_id))
 
-    if definition.workflow:
-        yield from unclear_rollbacks(("workflow", "tasks"), definition.workflow.tasks, is_rollout)
+    steps = definition.workflow.tasks if definition.workflow else {}
+    for mistake in unclear_rollbacks(("workflow", "tasks"), steps, is_rollout):
+        if not steps[mistake.path[-2]].on_each:
+            yield mistake

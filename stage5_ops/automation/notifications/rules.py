@@ -18,10 +18,7 @@ from common.features.stage5.run_warnings import (
     CLEAN_UP_SKIPPED,
     GUEST,
     LEFT_OUT,
-    NOTHING_BEGUN,
-    ROLLBACK_SKIPPED,
     SUBTASK_FAILED,
-    UNCLEAR_ROLLBACK,
     Warnings,
     task_warnings,
     without_advice,
@@ -534,12 +531,11 @@ def _job_of_run(run_name: str | None) -> str:
 
 
 def _error_of_workflow(failed: Sequence[str], warnings: Warnings) -> str | None:
-    """Name the failed steps, a handler that may have undone the work of an earlier run, and skipped ones."""
+    """Name the failed steps, and the rollbacks and clean-ups that were skipped because they lacked a value."""
     if not failed:
         return None
-    needless = [warning.message for warning in warnings if warning.kind in (NOTHING_BEGUN, UNCLEAR_ROLLBACK)]
-    skipped = [warning.message for warning in warnings if warning.kind in (ROLLBACK_SKIPPED, CLEAN_UP_SKIPPED)]
-    return ". ".join([f"failed: {', '.join(failed[:10])}", *needless[:1], *skipped[:3]])
+    skipped = [warning.message for warning in warnings if warning.kind == CLEAN_UP_SKIPPED]
+    return ". ".join([f"failed: {', '.join(failed[:10])}", *skipped[:3]])
 
 
 def _left_out(payload: Mapping[str, Any], workflow: StoredWorkflow | None) -> Warnings:

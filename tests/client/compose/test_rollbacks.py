@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from dts_client import Client, TaskFailed, submittable
-from dts_client.errors import InvalidTask, MistakeWarning
+from dts_client.errors import InvalidTask
 from dts_client.fields import job_document, workflow_document
 from dts_client.testing import LocalTasks
 from tests.client.compose import release
@@ -64,20 +64,31 @@ def test_a_clean_up_with_undoes_returns_its_own_result(dts: Client, tmp_path: Pa
     assert down.submit().get(60) == "revert done"
 
 
-@pytest.mark.long
-def test_the_warning_of_the_server_can_be_followed_with_after(site: Site) -> None:
-    task = submittable()
-    for is_mended in (False, True):
-        migration = task(release.migrate).step("folder")
-        deploy = task(release.install).step("folder", "1").after(migration)
-        undeploy = task(release.uninstall).step("folder").options(when="failure", undoes=[deploy])
-        unmigrate = task(release.revert).step("folder").options(when="failure", undoes=[migration])
-        with site.client() as client:
-            if is_mended:
-                client.put_job("mended", workflow=unmigrate.after(deploy, undeploy))
-                continue
-            with pytest.warns(MistakeWarning, match=r"needs: \[install, uninstall\]"):
-                client.put_job("wrong", workflow=unmigrate.after(undeploy))
+@pytest.mark.parametrize(
+    ("broken", "ran"),
+    [("install", "migrate install uninstall revert"), ("install uninstall", "migrate install uninstall")],
+)
+def test_a_step_brings_its_rollbacks_along(dts: Client, tmp_path: Path, broken: str, ran: str) -> None:
+    for name in broken.split():
+        (tmp_path / f"broken-{name}").touch()
+    task = submittable(client=dts)
+    migration = task(release.migrate).step(str(tmp_path))
+    deploy = task(release.install).step(str(tmp_path), "1").after(migration)
+    task(release.revert).step(str(tmp_path)).options(when="failure").options(undoes=migration)
+    task(release.uninstall).step(str(tmp_path)).options(when="failure", undoes=deploy).options(timeout=60)
+    submitted = deploy.submit()
+    dts.wait(f"{submitted.workflow}.revert", timeout=60)
+    assert (tmp_path / "log").read_text().split() == ran.split()
+
+
+def test_a_clean_up_is_skipped_if_its_set_up_never_began(dts: Client, tmp_path: Path) -> None:
+    (tmp_path / "broken-migrate").touch()
+    task = submittable(client=dts)
+    up = task(release.install).step(str(tmp_path), "1").after(task(release.migrate).step(str(tmp_path)))
+    down = task(release.uninstall).step(str(tmp_path)).options(when="always", undoes=up)
+    with pytest.raises(TaskFailed, match="migrate is broken"):
+        down.submit().get(60)
+    assert (tmp_path / "log").read_text().split() == ["migrate"]
 
 
 def test_undoes_survives_other_options_until_none_removes_it() -> None:

@@ -144,21 +144,24 @@ end
 
 -- Returns true if a task runs; false and the causes if it is skipped; false alone if it has to wait longer.
 local function decide(task, verdict)
-  local goes_on, again = verdict.goes_on, verdict.again
+  local goes_on, causes = verdict.goes_on, verdict.causes
   if not goes_on then
-    if not RUNS[task.when or 'success'](verdict.causes) then
-      return false, verdict.causes
+    goes_on, causes = Hooks.reserve.turn(task, causes)
+  end
+  if not goes_on then
+    if not RUNS[task.when or 'success'](causes) then
+      return false, causes
     end
-    goes_on, again = Hooks.reserve.archived_needs(task, verdict.needs), Queue.RECHECK_MS
+    goes_on = Hooks.reserve.archived_needs(task, verdict.needs)
     needs_read = needs_read + ((goes_on or not task.workflow) and #verdict.needs or 0)
   end
   if not goes_on then
-    return Hooks.pass_or_hold.needs_met(task, verdict.causes)
+    return Hooks.pass_or_hold.needs_met(task, causes)
   elseif goes_on ~= task.waitsFor then
     Needs.join(task.id, goes_on)
     redis.call('HSET', task.key, 'waitsFor', goes_on)
   end
-  redis.call('ZADD', delayed, Time.now + again, task.id)
+  redis.call('ZADD', delayed, Time.now + (verdict.again or Queue.RECHECK_MS), task.id)
   return false
 end
 

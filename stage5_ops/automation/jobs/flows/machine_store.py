@@ -3,6 +3,7 @@
 import json
 from collections.abc import Sequence
 from dataclasses import replace
+from graphlib import TopologicalSorter
 from itertools import chain
 
 from common.domain.ids import task_id_of
@@ -13,6 +14,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import StepPlan
 from common.features.stage5.trust import FROM_TRUSTED
 from common.features.workflows.expansion import MACHINE, Agent
+from common.features.workflows.rollbacks import graph_of, with_earlier
 from common.features.workflows.store import StoredWorkflow
 from common.store.codec import encode_submission
 from common.store.reasons import raise_if_refused
@@ -24,7 +26,7 @@ from stage5_ops.automation.jobs.references.runs import find
 
 _COPIED = (
     *("workflow", "notifies", "notifiesSuccess", "scheduledBy", "stage5", "allowFailure", "builtAt"),
-    *("undoes", "valueNeeds", "ifUnclear"),
+    "undoes",
 )
 """The fields that a copy gets beside those of its request. Without `group`, it takes no turns."""
 
@@ -33,7 +35,7 @@ class MachineTasks:
     """The new tasks of one machine. Raises Unavailable."""
 
     def __init__(self, store: TaskStore, run: StoredWorkflow, agent: Agent, originals: dict[str, Task]) -> None:
-        """`originals` has the first task of each step that the machine gets, in the order of their needs."""
+        """`originals` has the first task of each step that the machine gets."""
         machine, self._labels = agent.agent_id, agent.labels
         self._store, self._run, self._machine, self._originals = store, run, machine, originals
         self._each, workflow = run.each, run.workflow
@@ -41,10 +43,10 @@ class MachineTasks:
         for step in originals:
             self._each[step]["agents"].append(machine)
             self._each[step]["leftOut"].pop(machine, None)
-        earlier: dict[str, set[str]] = {}
-        for step in workflow.in_order():
-            earlier[step] = {name for need in workflow.tasks[step].needs for name in (need, *earlier[need])}
-        self.tasks = [self._copy(step, workflow.tasks[step].needs, earlier[step]) for step in originals]
+        graph = graph_of(workflow.tasks)
+        steps = [step for step in TopologicalSorter(graph).static_order() if step in originals]
+        self._originals = {step: originals[step] for step in steps}
+        self.tasks = [self._copy(step, workflow.tasks[step].needs, with_earlier(graph, graph[step])) for step in steps]
 
     def create(self, by: str) -> Answer:
         """Store all of them or none; see scripts/add_machine.lua. Raises InvalidWorkflow."""

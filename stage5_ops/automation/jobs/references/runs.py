@@ -83,6 +83,7 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
                 if revision.job.workflow:
                     tasks[name] = _child_step(revision, task, own).with_trust(_child_trust(lookup, task, workflow))
                     tasks[name] = tasks[name].with_kept_revisions(_kept_revisions(lookup, revision))
+                    tasks[name] = tasks[name].starting_rollout() if _has_rollout(lookup, revision) else tasks[name]
                 else:
                     tasks[name] = _task_of(revision, task, own)
                 tasks[name] = _on_each(lookup, revision, task, tasks[name])
@@ -254,6 +255,11 @@ def _kept_revisions(lookup: Lookup, revision: Revision) -> dict[str, KeptRevisio
         part.job_id: KeptRevision(number=part.number, digest=part.job.digest(), trusted=part.trusted)
         for part in (revision, *_inner_jobs(lookup, revision))
     }
+
+
+def _has_rollout(lookup: Lookup, revision: Revision) -> bool:
+    workflows = (part.job.workflow for part in (revision, *_inner_jobs(lookup, revision)))
+    return any(step.on_each for workflow in workflows if workflow for step in workflow.tasks.values())
 
 
 def _inner_jobs(lookup: Lookup, revision: Revision) -> list[Revision]:

@@ -93,7 +93,7 @@ class OldRun:
         """Return the steps that name this one in `undoes` and have run since its last attempt."""
         names = [step_name(task.name) for task in self.tasks if step in task.undoes and task.started_at]
         names += [step_name(task.name) for task in self.tasks if self._is_earlier_clean_up(task.name, step)]
-        # A retry has reset the rollback, and has warned of the reused steps, which it could not repeat.
+        # A retry of an older release has reset the rollback, and has warned of the reused steps that it had undone.
         warnings = map(json_object, self.stored.warnings_json.splitlines())
         names += [str(warning["step"]) for warning in warnings if step in warning.get("undone", ())]
         return list(dict.fromkeys(names))
@@ -107,7 +107,7 @@ class OldRun:
         """Return whether this task stands for a clean-up of an earlier run. Such a task has no `undoes` of its own."""
         name = step_name(task_name)
         step = self.steps[name]
-        is_clean_up = step.when == "always" and set_up in step.undoes
+        is_clean_up = step.when == "always" and set_up in (step.undoes or ())
         return is_clean_up and self._is_copy(name) and self._has_run_earlier(task_name)
 
     def _is_copy(self, step: str) -> bool:

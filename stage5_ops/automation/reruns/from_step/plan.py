@@ -10,9 +10,9 @@ from common.domain.tracing import caller
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.jobs.repeat import Repeat
 from common.features.stage5.teams.names import Names
-from common.features.workflows.clean_ups import work_between
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import tasks_to_retry
+from common.features.workflows.rollbacks import graph_of, with_earlier, with_later
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.steps import step_name
 from common.features.workflows.store import StoredWorkflow
@@ -63,7 +63,8 @@ class Rerun:
         self.request = replace(_request(old), followers=followers)
         self.workflow = self._build()
         self._check_named_steps()
-        self.runs = self._with_later_steps(self.steps)
+        self._graph = graph_of(self.workflow.tasks)
+        self.runs = self._with_undoing_steps(self._with_later_steps(self.steps))
         self._needed = self.before(self.runs)
         self.kept = {name: self._keep(name) for name in self.workflow.in_order() if name not in self.runs}
         """The steps that don't run."""
@@ -141,6 +142,25 @@ class Rerun:
                 runs.append(name)
         return runs
 
+    def _with_undoing_steps(self, steps: Collection[str]) -> list[str]:
+        """Add the rollbacks and clean-ups that wait for these steps, unless they have done their work already."""
+        later = with_later(self._graph, steps)
+        undoing = [name for name, step in self._written.items() if step.undoes and name in later]
+        added = {*steps, *(name for name in undoing if not self.old.has_run(name))}
+        # An alarm is only of use in the same run as its rollback.
+        for name in self.workflow.in_order():
+            step = self.workflow.tasks[name]
+            if step.when == "failure" and not step.undoes and not added.isdisjoint(step.needs):
+                added.add(name)
+        return [name for name in self.workflow.in_order() if name in added]
+
+    def _work_between(self, set_up: str, clean_up: str) -> set[str]:
+        """Return the steps with `when: success` from a set-up to its clean-up, or to the end if that is gone."""
+        found = with_later(self._graph, [set_up])
+        if clean_up in self._graph:
+            found &= with_earlier(self._graph, [clean_up])
+        return {name for name, step in self.workflow.tasks.items() if name in found and step.when == "success"}
+
     def _keep(self, name: str) -> OldStep:
         step = self._written[name]
         earlier = self.old.steps.get(name)
@@ -170,10 +190,11 @@ class Rerun:
     def _undoing_step(self, name: str) -> str:
         """Return a rollback of this step, or its clean-up if the new run has work that needs it; or ''."""
         # Its author may have added `undoes` only after the failure.
-        clean_ups = [other for other, step in self._written.items() if step.when == "always" and name in step.undoes]
+        undoing = [other for other, step in self._written.items() if name in (step.undoes or ())]
+        clean_ups = [other for other in undoing if self._written[other].when == "always"]
         for other in (*self.old.undone_by(name), *filter(self.old.has_run, clean_ups)):
             is_clean_up = self.old.steps[other].when != "failure"
-            if not is_clean_up or work_between(self.workflow.tasks, name, other).intersection(self.runs):
+            if not is_clean_up or self._work_between(name, other).intersection(self.runs):
                 return other
         return ""
 

@@ -45,7 +45,8 @@ local function stopping_member(id, plan, call)
 end
 
 -- Returns the answer if a plan is refused: ARCHIVED if one of its tasks must be brought back first, STALE_STATE,
--- {STOPPED, the cause} if it would only be skipped again, or {FULL, the reason} for a quota.
+-- {STOPPED, the cause} if it would only be skipped again, {UNDONE, a task} if it can't repeat work that was undone, or
+-- {FULL, the reason} for a quota.
 -- `first` is the first task that the caller has named.
 local function refusal(plan, first, call)
   for n = 1, #plan.ids + #plan.followers do
@@ -69,6 +70,8 @@ local function refusal(plan, first, call)
   local cause = stopping_member(first, plan, call)
   if cause then
     return call.bound and 'STALE_STATE' or { 'STOPPED', cause }
+  elseif plan.undone_copy then
+    return call.bound and 'STALE_STATE' or { 'UNDONE', plan.undone_copy }
   end
   return over_quota and { 'FULL', over_quota }
 end

@@ -1,31 +1,40 @@
--- Retries after a rollback. A rollback says what it is for by `undoes`, or by `onEach: {reached: STEP}`; each of its tasks
--- then has the id of STEP's task for the same machine in `reached`. Once it has begun, that work counts as undone, and a
--- retry redoes it. After any other rollback, a retry warns of the work that it keeps.
+-- Retries after a rollback. The field `undoes` of a rollback has the steps that it is for. With `onEach: {reached: STEP}`,
+-- each of its tasks also has the id of STEP's task for the same machine in `reached`. Once it has begun, that work counts
+-- as undone, and a retry redoes it.
 -- set_ups.lua has the rule for clean-ups.
 local Beginnings = require 'stage5_ops.automation.jobs.flows.scripts.beginnings'
 local Handlers = require 'stage5_ops.automation.jobs.flows.scripts.handlers'
+local OldRollbacks = require 'stage5_ops.automation.reruns.scripts.old_rollbacks'
 local Status = require 'lib.status'
-local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 local function step_of(id, workflow)
   return string.match(id, '^[^.]*', #workflow + 2)
 end
 
--- Returns the ids in a field `needs` that belong to the steps in a field `undoes`.
-local function tasks_to_undo(needs, undoes, workflow)
+-- Returns the ids of the tasks of steps whose names are separated by blanks, without the items of `forEach`.
+local function tasks_of(steps, workflow)
   local ids = {}
-  for _, id in ipairs(decoded(needs)) do
-    if string.find(' ' .. undoes .. ' ', ' ' .. step_of(id, workflow) .. ' ', 1, true) then
-      table.insert(ids, id)
+  for step in string.gmatch(steps, '%S+') do
+    local id, number = workflow .. '.' .. step, 0
+    local is_single = hmget(space .. 'task:' .. id, 'workflow') == workflow
+    ids[#ids + 1] = is_single and id or nil
+    while not is_single and hmget(space .. 'task:' .. id .. '.' .. number, 'workflow') == workflow do
+      ids[#ids + 1], number = id .. '.' .. number, number + 1
     end
   end
   return ids
 end
 
+-- Returns the names of the steps that a task undoes, separated by blanks; or false.
+local function undone_steps(task)
+  local undoes, when = hmget(task, 'undoes', 'when')
+  undoes = undoes or when == 'failure' and OldRollbacks.missing_undoes(task)
+  return undoes ~= '' and undoes
+end
+
 -- Returns whether this task has rolled back or cleaned up, wholly or in part, the work that it names.
 local function has_undone_work(task)
-  local reached, undoes, when = hmget(task, 'reached', 'undoes', 'when')
-  return (undoes or reached and when == 'failure') and Beginnings.began_since(task, '')
+  return undone_steps(task) and Beginnings.began_since(task, '')
 end
 
 -- Called with each task that a retry repeats because of a rollback. It gets a new child run, and if it is a rollback
@@ -64,14 +73,16 @@ local function redo_undone(id, workflow, plan)
   plan.clean_ups[id] = hmget(task, 'status') or nil
   if has_undone_work(task) then
     plan.afresh, plan.redone_lists, plan.redone_by = plan.afresh or {}, plan.redone_lists or {}, plan.redone_by or {}
-    local reached, needs, undoes = hmget(task, 'reached', 'needs', 'undoes')
+    local reached = hmget(task, 'reached')
     local step = workflow .. '.' .. step_of(id, workflow)
     if reached then
       redo(plan, reached, id)
     elseif not plan.redone_by[step] then
       -- All tasks of a step undo the same work.
-      plan.redone_by[step] = id
-      for _, undone in ipairs(tasks_to_undo(needs, undoes, workflow)) do
+      plan.redone_by[step] = true
+      for _, undone in ipairs(tasks_of(undone_steps(task), workflow)) do
+        -- A retry would only copy its result again, and go on without its work.
+        plan.undone_copy = plan.undone_copy or Beginnings.is_reused(space .. 'task:' .. undone) and undone
         redo(plan, undone, id)
       end
     end
@@ -111,23 +122,6 @@ local function with_all_needs(ids)
   return found
 end
 
--- Called after a retry with a rollback that has `undoes` and had begun. Warns of those steps that take their results from
--- an earlier run, because a retry only copies these again.
-local function warn_of_reused_steps(id, workflow)
-  local needs, undoes = hmget(space .. 'task:' .. id, 'needs', 'undoes')
-  local kept, named = {}, {}
-  for _, undone in ipairs(tasks_to_undo(needs, undoes, workflow)) do
-    local step = step_of(undone, workflow)
-    if Beginnings.is_reused(space .. 'task:' .. undone) and not named[step] then
-      kept[#kept + 1], named[step] = step, true
-    end
-  end
-  if kept[1] then
-    Warnings.add_warnings(space .. 'workflow:' .. workflow,
-      '{"kind":"rolled-back","step":' .. cjson.encode(step_of(id, workflow)) .. ',"undone":' .. cjson.encode(kept) .. '}\n')
-  end
-end
-
 -- Called after a retry. `plan.clean_ups` has the earlier status of each task that `redo_undone` was called with.
 -- A task whose rollbacks had all succeeded has nothing left to undo.
 local function on_retried(plan, reopened)
@@ -141,9 +135,6 @@ local function on_retried(plan, reopened)
       undone[reached] = undone[reached] ~= false and status == 'SUCCESS'
     end
   end
-  for _, id in pairs(plan.redone_by or {}) do
-    warn_of_reused_steps(id, hmget(space .. 'task:' .. id, 'workflow'))
-  end
   for id, wholly in pairs(undone) do
     if wholly then
       redis.call('HDEL', space .. 'task:' .. id, 'began')
@@ -151,51 +142,8 @@ local function on_retried(plan, reopened)
   end
 end
 
--- Called after a retry. Looks for rollbacks with `onEach` but without `reached` or `undoes` that had begun.
--- Warns of their machines on which earlier tasks stay SUCCESS. A machine whose child run would go on gets a new one.
-local function check_plain_rollbacks(plan)
-  local rollbacks, by_step = {}, {}
-  for n = 1, #plan.ids + #plan.followers do
-    local id = plan.ids[n] or plan.followers[n - #plan.ids].id
-    local when, reached, began, workflow, undoes =
-      hmget(space .. 'task:' .. id, 'when', 'reached', 'began', 'workflow', 'undoes')
-    local follows_work = n > #plan.ids or (plan.clean_ups or {})[id]
-    local is_plain = when == 'failure' and not (reached or undoes)
-    if follows_work and is_plain and began and machine_and_step(id, workflow) then
-      local machine, step = machine_and_step(id, workflow)
-      local name = workflow .. '.' .. step
-      if not by_step[name] then
-        by_step[name] = { workflow = workflow, step = step, ids = {}, on = {} }
-        table.insert(rollbacks, by_step[name])
-      end
-      table.insert(by_step[name].ids, id)
-      by_step[name].on[machine] = true
-    end
-  end
-  for _, rollback in ipairs(rollbacks) do
-    local kept, named = {}, {}
-    for _, id in ipairs(with_all_needs(rollback.ids)) do
-      local machine = machine_and_step(id, rollback.workflow)
-      local status, phase
-      if rollback.on[machine or ''] then
-        status, phase = hmget(space .. 'task:' .. id, 'status', 'unresolved')
-      end
-      if status == 'SUCCESS' and not named[machine] then
-        kept[#kept + 1], named[machine] = machine, true
-      elseif status == 'PENDING' and phase ~= 'open' then
-        start_afresh(space .. 'task:' .. id)
-      end
-    end
-    if kept[1] then
-      Warnings.add_warnings(space .. 'workflow:' .. rollback.workflow,
-        '{"kind":"rolled-back","step":' .. cjson.encode(rollback.step)
-        .. ',"machines":' .. cjson.encode(kept) .. ',"message":"a retry did not redo machines that were rolled back"}\n')
-    end
-  end
-end
-
 return {
   start_afresh = start_afresh, redo_undone = redo_undone, drop_from_kept = drop_from_kept,
-  machine_and_step = machine_and_step, on_retried = on_retried, check_plain_rollbacks = check_plain_rollbacks,
-  step_of = step_of, tasks_to_undo = tasks_to_undo, has_undone_work = has_undone_work, with_all_needs = with_all_needs,
+  machine_and_step = machine_and_step, on_retried = on_retried, step_of = step_of, tasks_of = tasks_of,
+  undone_steps = undone_steps, has_undone_work = has_undone_work, with_all_needs = with_all_needs,
 }

@@ -16,7 +16,7 @@ from stage5_ops.history.archive.store.tasks import MarkedTask, read_with_depende
 _FIELDS = (
     *(MarkedTask.status, MarkedTask.created_at, MarkedTask.workflow_id, MarkedTask.needs_json, MarkedTask.when),
     *(MarkedTask.reason, MarkedTask.waits_for, MarkedTask.item_of, MarkedTask.is_stub, MarkedTask.result_left),
-    *(MarkedTask.reached, MarkedTask.undoes),
+    MarkedTask.undoes,
 )
 
 
@@ -55,6 +55,10 @@ class Found:
         task = self.stored
         return task.reason == "SKIPPED" or task.when in ("always", "failure") or task.waits_for is not None
 
+    @property
+    def may_undo(self) -> bool:
+        return bool(self.stored.undoes) or self.stored.when == "failure"
+
 
 class TaskGraph:
     """Reads each task once, and asks the archive only about ids that Redis lacks. For one retry; raises Unavailable."""
@@ -88,10 +92,11 @@ class TaskGraph:
             followers = {
                 dependent.task_id: dependent for task in level for dependent in self._dependents.get(task.task_id, ())
             }
-            # After a rollback, the retry also repeats the rollout and the steps after it.
-            if redone := {task.stored.workflow_id for task in level if task.stored.reached or task.stored.undoes}:
-                known = filter(None, self._known.values())
-                followers |= {task.task_id: task for task in known if task.stored.workflow_id in redone}
+            # A rollback waits for steps that it does not need, and the retry also repeats the steps that it has undone.
+            runs = {task.stored.workflow_id for task in level} - {""}
+            members = [task for task in self._known.values() if task and task.stored.workflow_id in runs]
+            redone = {task.stored.workflow_id for task in members if task.may_undo}
+            followers |= {task.task_id: task for task in members if task.stored.workflow_id in redone}
             level = [task for task_id, task in followers.items() if task_id not in again]
         # A stub says how a task ended, but one that is missing would make those that need it skip.
         needed = self.find(need for task in again.values() for need in task.needs)

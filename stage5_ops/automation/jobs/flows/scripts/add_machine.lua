@@ -64,7 +64,7 @@ for _, new in ipairs(tasks) do
     redis.call('HSET', task, 'jobStartedBy', by)
   end
   Gates.again[id] = true
-  Handlers.follow_retry(task)
+  Handlers.on_added_machine(task)
   local rule = Approvals.on_retry(task, workflow, approval, job, admin)
   -- The history checker treats this entry like a retry.
   redis.call('DEL', new.history)

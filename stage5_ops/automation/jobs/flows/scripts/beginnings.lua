@@ -1,6 +1,5 @@
 -- Whether a task has begun, for rollbacks. A retry after a successful rollback forgets the earlier attempts.
 local Rollbacks = require 'stage5_ops.automation.reruns.scripts.rollbacks'
-local Workflows = require 'lib.workflows'
 
 -- A server step has `startedAt` too, but no agent has started it.
 local function is_server_step(plan)
@@ -59,12 +58,6 @@ local function is_rollout(id, workflow)
   end
 end
 
--- For such a task that has begun: returns false if only other steps of its child run have, like a build.
-local function reached_machines(task, since)
-  local started = hmget(task, 'machineStart')
-  return not started or started ~= '' and started >= since
-end
-
 -- Called when an agent could not start a command, for example without its `cwd`. That start does not count, unless an
 -- earlier attempt since the last retry has run.
 local function note_failed_start(task)
@@ -90,31 +83,11 @@ local function keep_beginning(task)
   redis.call('HDEL', task.key, 'failedStart')
 end
 
--- Notes in a step without `onEach` when the rollouts in its child run have last started.
-local function pass_machine_start_up(run, step)
-  local step_id, outer, latest = hmget(step, 'taskId', 'workflow', 'machineStart')
-  if Rollbacks.machine_and_step(step_id, outer) or not is_rollout(step_id, outer) then
-    return
-  end
-  latest = latest or hmget(step, 'innerStart') or ''
-  local id = hmget(run, 'workflowId')
-  for name in string.gmatch(Workflows.step_names(run), '%S+') do
-    local task = space .. 'task:' .. id .. '.' .. name
-    if is_rollout(id .. '.' .. name, id) then
-      local inner, has_items, opened = hmget(task, 'machineStart', 'itemsMade', 'startedAt')
-      local started = inner or has_items and opened or last_start(task)
-      latest = started > latest and started or latest
-    end
-  end
-  redis.call('HSET', step, 'machineStart', latest)
-end
-
 -- Called when a child run ends, because it may leave Redis before a rollback is judged.
 local function pass_beginning_up(run, step)
   if not hmget(step, 'unresolved') then
     return
   end
-  pass_machine_start_up(run, step)
   local id, names = hmget(run, 'workflowId', 'tasks')
   local began, latest = false, hmget(step, 'innerStart') or ''
   for name in string.gmatch(names or '', '%S+') do
@@ -129,7 +102,6 @@ local function pass_beginning_up(run, step)
 end
 
 return {
-  ever_began = ever_began, began_since = began_since, is_rollout = is_rollout, reached_machines = reached_machines,
-  is_reused = is_reused,
+  ever_began = ever_began, began_since = began_since, is_rollout = is_rollout, is_reused = is_reused,
   note_failed_start = note_failed_start, keep_beginning = keep_beginning, pass_beginning_up = pass_beginning_up,
 }

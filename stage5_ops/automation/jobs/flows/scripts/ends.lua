@@ -76,25 +76,6 @@ local function pass_people_up(run, step)
   end
 end
 
-local ABOUT_ROLLBACKS = { ['rollback-skipped'] = true, ['unclear-rollback'] = true }
-
--- Gives the step of a failed child run its warnings about rollbacks, because people get the outer run's message.
-local function pass_rollback_warnings_up(run, step)
-  if hmget(step, 'unresolved') ~= 'open' then
-    return
-  end
-  local id, own, of_tasks = hmget(run, 'workflowId', 'warnings', 'hadWarnings')
-  local lines = { own or '' }
-  for name in string.gmatch(of_tasks and hmget(run, 'tasks') or '', '%S+') do
-    table.insert(lines, hmget(space .. 'task:' .. id .. '.' .. name, 'warnings') or '')
-  end
-  for line in string.gmatch(table.concat(lines), '[^\n]+\n') do
-    if ABOUT_ROLLBACKS[decoded(line).kind] then
-      Warnings.add_warnings(step, line)
-    end
-  end
-end
-
 -- Gives the step of a child run the warnings of that run, and ten of each kind from its tasks.
 local function pass_warnings_up(run, step)
   local id, own, of_tasks = hmget(run, 'workflowId', 'warnings', 'hadWarnings')
@@ -133,7 +114,6 @@ local function on_run_end(name, status)
       pass_warnings_up(run, step)
     elseif status == 'FAILED' then
       Allowed.note_called_off(run, step)
-      pass_rollback_warnings_up(run, step)
     end
     pass_people_up(run, step)
     Beginnings.pass_beginning_up(run, step)

@@ -15,6 +15,7 @@ pytestmark = pytest.mark.long
 
 EACH: dict[str, Any] = {"onEach": ["web1", "web2"]}
 ASKS, BACK = {"approval": True}, {"needs": "go", "when": "failure"}
+UNDO = {"when": "failure", "undoes": "go"}
 CANARY = {"labels": {"dts.agent": "web1"}}
 LONG_AGO = "2000-01-01T00:00:00.000Z"
 
@@ -55,26 +56,23 @@ def miss_deadline(flows: Flows, task_id: str) -> None:
     ("build", "go", "back"),
     [
         ({}, EACH | ASKS, EACH),
-        ({"returns": "json"}, EACH | ASKS, EACH | {"params": {"package": {"task": "build"}}}),
+        ({"returns": "json"}, EACH | ASKS, EACH | {"params": {"package": {"task": "build", "default": ""}}}),
         (EACH, EACH | ASKS | {"atOnce": 1, "stopAfter": 1}, EACH),
         ({}, ASKS, EACH),
-        ({}, {"job": "asks"}, EACH),
         ({}, EACH | ASKS, {"job": "undo"}),
     ],
 )
 def test_no_machine_is_rolled_back_if_nobody_approves(flows: Flows, build: Any, go: Any, back: Any) -> None:
-    flows.put_flow("asks", {"pack": {}, "install": EACH | ASKS | {"needs": "pack"}})
     flows.put_flow("undo", {"a": EACH})
-    run = start(flows, {"build": build, "go": go | {"needs": "build"}, "back": BACK | back})
+    run = start(flows, {"build": build, "go": go | {"needs": "build"}, "back": UNDO | back})
     flows.finish_all()
     assert (nobody_decides(flows), flows.store.workflow_status(run)) == ("", "FAILED")
-    assert "build had begun" in warnings(flows, run)[0]
 
 
 @pytest.mark.parametrize("go", [EACH, {"job": "rollout"}])
 def test_a_failed_build_is_not_rolled_back_but_an_unconfirmed_release_is(flows: Flows, go: dict[str, Any]) -> None:
     flows.put_flow("rollout", {"a": EACH})
-    back = EACH | BACK | {"needs": "confirm"}
+    back = EACH | UNDO
     run = start(flows, {"build": {}, "go": go | {"needs": "build"}, "confirm": ASKS | {"needs": "go"}, "back": back})
     assert play(flows, "build") == "build"
     assert flows.error(f"{run}.back.0") == "skipped: none of the work that it guards has begun"
@@ -90,26 +88,24 @@ def test_machines_are_cleaned_up_if_any_earlier_step_has_begun(flows: Flows, bef
     assert nobody_decides(flows) == tidied
 
 
-def test_an_alarm_runs_with_a_warning_but_not_after_an_idle_retry(flows: Flows) -> None:
+def test_an_alarm_runs_although_nothing_has_begun_but_not_after_an_idle_retry(flows: Flows) -> None:
     run = start(flows, {"go": ASKS, "back": BACK})
     assert nobody_decides(flows) == "back"
-    assert warnings(flows, run)[0].startswith("back ran although none of the work that it guards had begun")
     flows.finish_all()
     flows.service.retry_workflow(run, ANN)
     assert nobody_decides(flows) == ""
-    assert warnings(flows, run)[0].startswith("back ran although")
 
 
 @pytest.mark.parametrize(
     ("place", "failing", "ran"), [({}, "go", "go back"), (EACH, "go.0", "go.0 go.1 back.0 back.1")]
 )
 def test_a_rollback_runs_after_a_skipped_check(flows: Flows, place: Any, failing: str, ran: str) -> None:
-    start(flows, {"go": place, "check": place | ASKS | {"needs": "go"}, "back": place | BACK | {"needs": "check"}})
+    start(flows, {"go": place, "check": place | ASKS | {"needs": "go"}, "back": place | UNDO})
     assert play(flows, failing) == ran
 
 
 @pytest.mark.parametrize("go", [{}, {"forEach": [1]}, {"job": "steps"}])
-def test_a_single_rollback_follows_only_the_retries_that_began(flows: Flows, go: dict[str, Any]) -> None:
+def test_an_alarm_follows_only_the_retries_that_began(flows: Flows, go: dict[str, Any]) -> None:
     flows.put_flow("steps", {"a": {}})
     tidy = BACK | {"when": "always"}
     run = start(flows, {"go": go | ASKS, "tidy": tidy, "back": BACK | {"needs": ["go", "tidy"]}})
@@ -124,7 +120,7 @@ def test_a_single_rollback_follows_only_the_retries_that_began(flows: Flows, go:
 
 
 def test_a_run_that_expires_in_line_runs_nothing(flows: Flows) -> None:
-    steps = {"go": {"startWithin": 600}, "back": BACK, "undo": EACH | BACK, "tidy": BACK | {"when": "always"}}
+    steps = {"go": {"startWithin": 600}, "back": BACK, "undo": EACH | UNDO, "tidy": BACK | {"when": "always"}}
     put_ordered(flows, steps)
     _, run = (flows.run("release") for _ in range(2))
     miss_deadline(flows, f"{run}.go")
@@ -153,7 +149,7 @@ def test_a_run_that_is_cancelled_in_line_asks_for_nothing(flows: Flows, turn_com
 
 
 def test_a_rollback_that_is_retried_alone_waits_for_its_turn(flows: Flows) -> None:
-    put_ordered(flows, {"go": EACH, "back": EACH | BACK})
+    put_ordered(flows, {"go": EACH, "back": EACH | UNDO})
     run = flows.run("release")
     play(flows, "go.0", "back.1")
     flows.run("release")
@@ -161,7 +157,7 @@ def test_a_rollback_that_is_retried_alone_waits_for_its_turn(flows: Flows) -> No
     assert play(flows) == "go.0 go.1 back.1"
 
 
-@pytest.mark.parametrize("field", [("title", "web1"), ("undoesSince", LONG_AGO)])
+@pytest.mark.parametrize("field", [("undoes", "go"), ("undoesSince", LONG_AGO)])
 def test_the_checker_finds_a_rollback_of_nothing(flows: Flows, field: tuple[str, str]) -> None:
     run = start(flows, {"go": {}, "back": BACK})
     miss_deadline(flows, f"{run}.go")
@@ -173,14 +169,14 @@ def test_the_checker_finds_a_rollback_of_nothing(flows: Flows, field: tuple[str,
 
 @pytest.mark.parametrize(("failing", "ran"), [("build", "build"), ("go.0", "build go.0 back.0")])
 def test_reached_tells_a_build_from_a_deploy_to_one_machine(flows: Flows, failing: str, ran: str) -> None:
-    back = BACK | {"onEach": {"reached": "go"}}
+    back = UNDO | {"onEach": {"reached": "go"}}
     start(flows, {"build": {}, "go": {"onEach": ["web1"], "needs": "build"}, "back": back})
     assert play(flows, failing) == ran
 
 
 def start_with_canary(flows: Flows, canary: dict[str, Any]) -> str:
     steps = {"canary": canary, "smoke": {"needs": "canary"}, "go": EACH | ASKS | {"needs": "smoke"}}
-    return start(flows, steps | {"back": EACH | BACK | {"needs": ["canary", "go"]}})
+    return start(flows, steps | {"back": EACH | UNDO | {"undoes": ["canary", "go"]}})
 
 
 @pytest.mark.parametrize("canary", [CANARY, {"forEach": [1]}, {"job": "steps"}])
@@ -190,8 +186,6 @@ def test_a_failed_canary_is_rolled_back_each_time(flows: Flows, canary: dict[str
     for _ in range(2):
         flows.finish(flows.ready()[0], ok=False)
         assert play(flows) == "back.0 back.1"
-        (warning,) = warnings(flows, run)
-        assert warning.endswith("like a canary: canary, smoke")
         flows.service.retry_workflow(run, ANN)
 
 
@@ -203,81 +197,21 @@ def test_a_canary_is_rolled_back_if_nobody_approves_the_rest(flows: Flows) -> No
 
 def test_a_failed_build_before_a_canary_is_not_rolled_back(flows: Flows) -> None:
     steps = {"build": {}, "canary": CANARY | {"needs": "build"}, "go": EACH | {"needs": "canary"}}
-    run = start(flows, steps | {"back": EACH | BACK | {"needs": ["canary", "go"]}})
+    start(flows, steps | {"back": EACH | UNDO | {"undoes": ["canary", "go"]}})
     assert play(flows, "build") == "build"
-    assert warnings(flows, run)[0].startswith("back was skipped, although build had begun")
-
-
-def test_a_named_canary_counts_although_the_rollback_uses_its_value(flows: Flows) -> None:
-    back = EACH | BACK | {"needs": ["canary", "go"], "params": {"previous": {"task": "canary"}}}
-    start(flows, {"canary": CANARY | {"returns": "json"}, "go": EACH | ASKS | {"needs": "canary"}, "back": back})
-    flows.finish_all("v1")
-    assert nobody_decides(flows) == "back back"
 
 
 @pytest.mark.parametrize("is_rejected", [True, False])
-def test_a_run_that_somebody_stops_after_its_canary_names_the_unused_rollback(flows: Flows, is_rejected: bool) -> None:
+def test_a_run_that_somebody_stops_after_its_canary_is_not_rolled_back(flows: Flows, is_rejected: bool) -> None:
     run = start_with_canary(flows, CANARY)
     flows.finish_all()
     if is_rejected:
         flows.approvals.reject_task(requests(flows)[0], BOB)
     else:
         flows.service.cancel_workflow(run, ANN)
-    assert flows.ready() == []
-    (warning,) = warnings(flows, run)
-    assert warning.startswith("back was skipped, although canary, smoke had begun")
+    assert (flows.ready(), flows.store.workflow_status(run)) == ([], "CANCELLED")
 
 
-def test_a_failed_check_that_the_rollback_does_not_need_is_no_silent_skip(flows: Flows) -> None:
-    run = start(flows, {"go": EACH, "smoke": {"needs": "go"}, "back": EACH | BACK})
-    play(flows, "smoke")
-    (warning,) = warnings(flows, run)
-    assert warning.startswith("back was skipped, although go had begun")
-    flows.service.retry_workflow(run, ANN)
-    assert (play(flows), warnings(flows, run)) == ("smoke", [])
-
-
-def test_a_canary_that_never_began_needs_no_rollback_and_no_warning(flows: Flows) -> None:
+def test_a_canary_that_never_began_needs_no_rollback(flows: Flows) -> None:
     run = start_with_canary(flows, CANARY | ASKS)
     assert (nobody_decides(flows), warnings(flows, run)) == ("", [])
-
-
-@pytest.mark.parametrize("job", ["release", "outer"])
-@pytest.mark.parametrize("place", [EACH, {"onEach": {"reached": "go"}}])
-def test_a_run_names_its_skipped_rollback_until_a_retry_succeeds(flows: Flows, place: Any, job: str) -> None:
-    flows.put_flow("release", {"stop": {}, "go": EACH | ASKS | {"needs": "stop"}, "back": place | BACK})
-    flows.put_flow("middle", {"a": {"job": "release"}})
-    flows.put_flow("outer", {"a": {"job": "middle"}})
-    run = flows.run(job)
-    flows.finish_all()
-    for _ in range(2):
-        assert nobody_decides(flows) == ""
-        (warning,) = warnings(flows, run)
-        assert "back was skipped, although stop had begun" in warning
-        flows.service.retry_workflow(run, ANN)
-    flows.approvals.approve_task(requests(flows)[0], BOB)
-    flows.finish_all()
-    assert (flows.store.workflow_status(run), warnings(flows, run)) == ("SUCCESS", [])
-
-
-def test_a_machine_that_was_not_reached_causes_no_warning(flows: Flows) -> None:
-    go = EACH | ASKS | {"needs": "build", "atOnce": 1, "stopAfter": 1}
-    run = start(flows, {"build": {}, "go": go, "back": BACK | {"onEach": {"reached": "go"}}})
-    flows.finish_all()
-    flows.approvals.approve_task(requests(flows)[0], BOB)
-    assert (play(flows, "go.0"), warnings(flows, run)) == ("go.0 back.0", [])
-    flows.service.retry_workflow(run, ANN)
-    assert (nobody_decides(flows), warnings(flows, run)) == ("", [])
-
-
-@pytest.mark.parametrize("named", [False, True])
-def test_the_checker_finds_a_skip_that_is_wrong_or_silent(flows: Flows, named: bool) -> None:
-    run = start(flows, {"canary": CANARY, "go": EACH | {"needs": "canary"}, "back": EACH | BACK})
-    play(flows, "canary")
-    next_millisecond(flows.redis)
-    assert flows.violations() == []
-    if named:
-        flows.redis.hset(flows.keys.task(f"{run}.back.0"), "needs", json.dumps([f"{run}.canary"]))
-    else:
-        flows.redis.hdel(flows.keys.task(f"{run}.back.0"), "runWarning")
-    assert {violation[:3] for violation in flows.violations()} == {"I50"}

@@ -1,4 +1,4 @@
-"""A retry never leaves a machine on an old release without a warning."""
+"""A retry never leaves a machine on an old release."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.long
 
 CHECKED: dict[str, Any] = {"check": {}, "undo": {"needs": "check", "when": "failure"}}
 INSTALL = {"install": {}, **CHECKED, "check": {"needs": "install"}}
-PLAIN = {"onEach": MACHINES, "when": "failure", "needs": "deploy"}
+PLAIN = {"onEach": MACHINES, "when": "failure", "undoes": "deploy"}
 BOTH_COMMANDS = pytest.mark.parametrize("step", ["", ".deploy.1"])
 
 
@@ -63,28 +63,7 @@ def test_a_child_run_that_is_still_open_does_not_go_on_after_its_rollback(flows:
     assert flows.service.retry([check, undo], ANN) == [Answer.STALE_STATE, Answer.OK]
 
 
-@BOTH_COMMANDS
-@pytest.mark.parametrize("failing", [(), ("undo.0", "undo.1", "undo.2")])
-def test_a_warning_names_the_machines_that_a_plain_rollback_has_undone(
-    flows: Flows, step: str, failing: tuple[str, ...]
-) -> None:
-    flows.submit({"deploy": DEPLOY, "check": {"needs": "deploy"}, "undo": PLAIN | {"needs": "check"}})
-    play(flows, "deploy.1", *failing)
-    assert "Warning: undo ran on web3, and" in retry_command(flows, "w", step)
-    assert play(flows) == "deploy.1 deploy.2 check"
-    (warning,) = warnings(flows)
-    assert "`onEach: {reached: STEP}`" in warning
-
-
-@pytest.mark.parametrize("undo", [UNDO, PLAIN | {"when": "always"}, PLAIN | {"onEach": ["web1"]}])
-def test_there_is_no_warning_if_nothing_stays_undone(flows: Flows, undo: dict[str, Any]) -> None:
-    flows.submit({"deploy": DEPLOY, "undo": undo, "other": {"onEach": ["web1"]}})
-    play(flows, "deploy.1")
-    retry(flows)
-    assert warnings(flows) == []
-
-
-def test_the_failed_machine_gets_a_new_child_run_after_a_plain_rollback(flows: Flows) -> None:
+def test_the_failed_machine_gets_a_new_child_run_after_a_rollback_on_all_machines(flows: Flows) -> None:
     flows.put_flow("two", {"a": {}, "b": {"needs": "a"}})
     flows.submit({"deploy": {"onEach": ["web1"], "job": "two"}, "undo": PLAIN})
     play(flows, "deploy.0/b")

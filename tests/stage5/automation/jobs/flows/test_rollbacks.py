@@ -14,7 +14,7 @@ pytestmark = pytest.mark.long
 MACHINES = ["web3", "web1", "web2"]
 DEPLOY = {"onEach": MACHINES, "atOnce": 1, "stopAfter": 1}
 WAVES = {"atOnce": [1, 2], "stopAfter": None}
-UNDO = {"onEach": {"reached": "deploy"}, "when": "failure"}
+UNDO = {"onEach": {"reached": "deploy"}, "when": "failure", "undoes": "deploy"}
 
 
 @pytest.fixture(autouse=True)
@@ -138,10 +138,10 @@ def test_a_machine_whose_last_rollback_never_began_is_not_redone(flows: Flows) -
 
 @pytest.mark.parametrize(
     ("fields", "first", "second"),
-    [({"onEach": MACHINES}, " undo.2", ""), ({"when": "always"}, "", " undo.0 undo.1 undo.2")],
+    [({"onEach": MACHINES}, " undo.2", ""), ({}, "", ""), ({"when": "always"}, "", " undo.0 undo.1 undo.2")],
 )
 def test_other_clean_ups_undo_nothing(flows: Flows, fields: dict[str, Any], first: str, second: str) -> None:
-    flows.submit({"deploy": DEPLOY, "undo": UNDO | {"needs": "deploy"} | fields})
+    flows.submit({"deploy": DEPLOY, "undo": UNDO | {"needs": "deploy", "undoes": []} | fields})
     assert play(flows, "deploy.1") == "deploy.0 deploy.1 undo.0 undo.1" + first
     assert retry(flows) == "deploy.1 deploy.2" + second
 
@@ -169,4 +169,4 @@ def test_the_machines_that_are_redone_need_a_new_approval(flows: Flows) -> None:
 )
 def test_a_rollback_that_could_not_run_is_refused(flows: Flows, fields: dict[str, Any], error: str) -> None:
     with pytest.raises(InvalidWorkflow, match=error):
-        flows.submit({"build": {}, "deploy": DEPLOY, "undo": UNDO | fields})
+        flows.submit({"build": {}, "deploy": DEPLOY, "undo": UNDO | {"undoes": None} | fields})

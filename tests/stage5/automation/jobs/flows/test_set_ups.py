@@ -1,16 +1,13 @@
 """A clean-up names its set-up in `undoes`, so that a retry has what its work needs."""
 
-import re
-import time
 from typing import Any
 
 import pytest
 
 from common.domain.status import Answer
-from common.features.workflows.mistakes import mistakes_of_workflow
-from common.features.workflows.workflow import Workflow
 from stage5_ops.automation.jobs.console.rollbacks import StoreRollbacks
-from tests.stage5.automation.jobs.flows.stepped import ANN, Flows, workflow
+from tests.stage5.automation.jobs.flows.ledger import clean_up
+from tests.stage5.automation.jobs.flows.stepped import ANN, Flows
 from tests.support.store_clock import next_millisecond
 
 pytestmark = pytest.mark.long
@@ -54,10 +51,6 @@ def outcome(flows: Flows) -> tuple[str, list[str]]:
     run = flows.service.workflow("w")
     assert run
     return run["status"], [warning["message"] for warning in run["warnings"]]
-
-
-def mistakes(steps: Steps) -> list[str]:
-    return [mistake.message for mistake in mistakes_of_workflow(Workflow.of(workflow(steps)))]
 
 
 def test_each_retry_repeats_the_set_up(flows: Flows) -> None:
@@ -118,10 +111,10 @@ def test_a_clean_up_that_failed_may_have_removed_a_part(flows: Flows) -> None:
     assert retry(flows) == "up work down"
 
 
-def test_a_failed_clean_up_before_another_does_not_repeat_the_work(flows: Flows) -> None:
+def test_a_failed_clean_up_before_another_repeats_neither_that_nor_the_work(flows: Flows) -> None:
     flows.submit(CLUSTER | {"wipe": {"when": "always", "undoes": "build", "needs": "down"}})
     play(flows, "down")
-    assert retry(flows) == "down wipe"
+    assert retry(flows) == "down"
 
 
 def test_nested_set_ups_are_all_repeated(flows: Flows) -> None:
@@ -139,7 +132,7 @@ def test_a_step_after_the_clean_up_is_retried_alone(flows: Flows) -> None:
 def test_a_step_that_does_not_need_the_set_up_does_not_repeat_it(flows: Flows) -> None:
     flows.submit(CLUSTER | {"other": {}, "down": DOWN | {"needs": ["work", "other"]}})
     play(flows, "other")
-    assert retry(flows) == "other down"
+    assert retry(flows) == "other"
 
 
 def test_work_that_was_skipped_gets_its_set_up_too(flows: Flows) -> None:
@@ -156,9 +149,9 @@ def test_a_set_up_that_is_still_in_place_is_kept(flows: Flows) -> None:
     assert retry_step(flows, "work") == "slow work down"
 
 
-def test_the_clean_up_runs_even_if_the_set_up_never_began(flows: Flows) -> None:
+def test_the_clean_up_is_skipped_if_the_set_up_never_began(flows: Flows) -> None:
     flows.submit(CLUSTER)
-    assert (play(flows, "build"), outcome(flows)) == ("build down", ("FAILED", []))
+    assert (play(flows, "build"), outcome(flows)) == ("build", ("FAILED", []))
     assert retry(flows) == "build up work down"
 
 
@@ -171,7 +164,7 @@ def test_it_runs_after_a_cancel(flows: Flows) -> None:
     assert retry(flows) == "up work down"
 
 
-def test_a_skipped_clean_up_is_no_skipped_rollback_and_has_undone_nothing(flows: Flows) -> None:
+def test_a_skipped_clean_up_has_undone_nothing(flows: Flows) -> None:
     flows.submit(CLUSTER | {"down": DOWN | {"onlyIf": False}})
     assert (play(flows, "work"), outcome(flows)) == ("build up work", ("FAILED", []))
     assert retry(flows) == "work"
@@ -184,44 +177,6 @@ def test_the_checker_finds_work_that_was_repeated_without_its_set_up(flows: Flow
     retry(flows)
     flows.redis.hset(flows.keys.task("w.down"), "undoes", "up")
     assert flows.violations() == ["I41 it has undone w.up, but the retry of w.work did not redo that task"]
-
-
-@pytest.mark.parametrize(
-    ("more", "needs", "missed", "waiting", "not_waiting"),
-    [
-        ({}, [], "work", "work", "up"),
-        ({"test": {"needs": "work"}}, [], "work, test", "work, test", "up"),
-        ({"test": {"needs": "up"}}, ["work"], "test", "work, test", "work, up"),
-    ],
-)
-def test_a_clean_up_that_does_not_wait_gets_the_line_to_write(
-    more: Steps, needs: list[str], missed: str, waiting: str, not_waiting: str
-) -> None:
-    (warning,) = mistakes(CLUSTER | more | {"down": DOWN | {"needs": needs}})
-    assert warning.endswith(
-        f"this clean-up does not wait for {missed}, so it may undo up too early. "
-        f"Write `needs: [{waiting}]` if it should wait, or `needs: [{not_waiting}]` if not"
-    )
-    for line in (waiting, not_waiting):
-        assert mistakes(CLUSTER | more | {"down": DOWN | {"needs": line}}) == []
-
-
-@pytest.mark.parametrize("more", [{}, {"publish": {"needs": "work"}}, {"report": {"needs": ["up", "down"]}}])
-def test_a_clean_up_that_waits_for_the_work_gets_no_warning(more: Steps) -> None:
-    assert mistakes(CLUSTER | more) == []
-
-
-def clean_up(set_up: str, *needs: str) -> dict[str, Any]:
-    return {"when": "always", "undoes": set_up, "needs": list(needs)}
-
-
-def following(steps: Steps, choice: int = 0) -> Steps:
-    """Return the steps with the first or the second line of each warning."""
-    changed = dict(steps)
-    for mistake in mistakes_of_workflow(Workflow.of(workflow(steps))):
-        line = re.findall(r"`needs: \[?(.*?)\]?`", mistake.why)[choice]
-        changed[mistake.path[1]] = steps[mistake.path[1]] | {"needs": line.split(", ")}
-    return changed
 
 
 def play_singly(flows: Flows, failing: str) -> str:
@@ -237,9 +192,6 @@ def play_singly(flows: Flows, failing: str) -> str:
 
 NESTED: Steps = {"net": {}, "vm": {"needs": "net"}, "work": {"needs": "vm"}}
 NESTED |= {"rmnet": clean_up("net"), "rmvm": clean_up("vm")}
-BACK = {"when": "failure", "undoes": "deploy"}
-LOCKED: Steps = {"lock": {}, "deploy": {"needs": "lock"}, "back": BACK, "unlock": clean_up("lock")}
-BY_HAND = NESTED | {"rmnet": clean_up("net", "work"), "rmvm": clean_up("vm", "work")}
 
 
 @pytest.mark.parametrize(
@@ -247,55 +199,14 @@ BY_HAND = NESTED | {"rmnet": clean_up("net", "work"), "rmvm": clean_up("vm", "wo
     [
         (NESTED, "", "net vm work rmvm rmnet"),
         (NESTED, "vm", "net vm rmvm rmnet"),
+        (NESTED, "net", "net rmnet"),
         (NESTED, "rmvm", "net vm work rmvm rmnet"),
         (NESTED | {"test": {"needs": "work"}, "wipe": clean_up("work")}, "test", "net vm work test wipe rmvm rmnet"),
-        (BY_HAND, "work", "net vm work rmvm rmnet"),
-        (LOCKED, "deploy", "lock deploy back unlock"),
-        (LOCKED, "", "lock deploy unlock"),
-        (LOCKED | {"check": {"needs": "deploy"}}, "check", "lock deploy check back unlock"),
-        (LOCKED | {"unlock": clean_up("lock", "deploy")}, "deploy", "lock deploy back unlock"),
-        (LOCKED | {"hard": BACK | {"needs": "back"}}, "deploy", "lock deploy back hard unlock"),
+        (NESTED | {"rmvm": clean_up("vm", needs="rmnet")}, "work", "net vm work rmnet rmvm"),
     ],
 )
-def test_with_the_advised_lines_the_outer_clean_up_comes_last(
+def test_the_outer_clean_up_comes_last_unless_needs_say_otherwise(
     flows: Flows, steps: Steps, failing: str, ran: str
 ) -> None:
-    assert mistakes(steps)
-    assert mistakes(following(steps, 1)) == []
-    assert mistakes(following(steps)) == []
-    flows.submit(following(steps))
+    flows.submit(steps)
     assert play_singly(flows, failing) == ran
-
-
-def test_the_warning_names_the_inner_clean_up() -> None:
-    (warning,) = mistakes(BY_HAND)
-    assert warning.endswith(
-        "this clean-up does not wait for rmvm, so it may undo net too early. "
-        "Write `needs: [work, rmvm]` if it should wait, or `needs: [work, net]` if not"
-    )
-
-
-@pytest.mark.parametrize(
-    "steps",
-    [
-        BY_HAND | {"rmnet": clean_up("net", "rmvm")},
-        BY_HAND | {"rmvm": clean_up("vm", "rmnet")},
-        BY_HAND | {"vm": {}, "work": {"needs": ["net", "vm"]}},
-        CLUSTER | {"deploy": {"needs": "work"}, "back": BACK},
-        CLUSTER | {"alarm": {"when": "failure", "needs": "work"}},
-    ],
-)
-def test_a_clean_up_need_not_wait_for_steps_outside_its_work(steps: Steps) -> None:
-    assert mistakes(steps) == []
-
-
-def test_many_nested_clean_ups_quickly_get_lines_that_are_accepted() -> None:
-    steps: Steps = {}
-    for number in range(500):
-        steps[f"s{number}"] = {"needs": f"s{number - 1}"} if number else {}
-        steps[f"c{number}"] = clean_up(f"s{number}")
-    started = time.process_time()
-    advised = following(steps)
-    assert time.process_time() - started < 5
-    assert advised["c0"]["needs"] == ["c1"]
-    assert mistakes(advised) == []
