@@ -154,7 +154,7 @@ class Load:
 
     def _workflow(self) -> Workflow:
         random = self._random
-        tasks = {
+        tasks: dict[str, dict[str, Any]] = {
             name: {
                 "content": f"run {random.choice((0.0, 0.05, 0.3))} {int(random.random() < FAILING)}",
                 "needs": needs.split(),
@@ -163,6 +163,12 @@ class Load:
             }
             for name, needs in NEEDS.items()
         }
+        # The server refuses a first step with `always`, and any other step that only follows such steps.
+        for step in tasks.values():
+            if not step["needs"]:
+                step["when"] = "success"
+            elif all(tasks[name]["when"] == "always" for name in step["needs"]):
+                step["when"] = "always"
         return Workflow.of({"tasks": tasks})
 
     def _started(self, workflow_id: str, workflow: Workflow, names: Sequence[str]) -> list[tuple[Answer, str]]:
@@ -205,14 +211,14 @@ class Load:
     def _body(self, seconds: float) -> tuple[Submission, bool]:
         random, chance = self._random, self._random.random()
         self._number += 1
-        fields: dict[str, Any] = {"request_id": f"r-{self._number}", "retry_delay": 0.2}
+        fields: dict[str, Any] = {"request_id": f"r-{self._number}"}
         code = "0"
         cancelled = chance < CANCELLED
         if cancelled:
             seconds = 30.0
         elif chance < CANCELLED + FAILING:
             code = f"1 1 {RETRY_AFTER}" if self._number % 2 else "1 1"
-            fields["retries"] = 50
+            fields |= {"retries": 50, "retry_delay": 0.2}
             if random.random() < PERSISTENT:
                 # So a late message about one attempt arrives while another one runs.
                 seconds, code = 0.2, f"1 {self._failures}"

@@ -35,7 +35,7 @@ def rollout_job(random: Random) -> Job:
         tasks["gate"] = {"content": "run 0 0", "timeout": 8, "approval": True}
         tasks["child"] = {"job": CHILD, "needs": ["gate"]}
     elif len(failing) == 1:
-        tasks["deploy"]["startBy"] = "2000-01-01T00:00:00Z"
+        tasks["deploy"]["startWithin"] = 0.001
         tasks["undo"] |= {"onEach": True, "undoes": ["deploy"]}
     elif len(failing) == 2:
         tasks["deploy"]["needs"] = ["up"]

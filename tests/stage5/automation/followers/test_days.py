@@ -1,4 +1,4 @@
-"""A follower that counts its day in UTC keeps that day, and is warned."""
+"""A follower that counts its day in UTC is refused. A stored one keeps that day, and is warned."""
 
 import json
 import re
@@ -12,6 +12,7 @@ from stage5_ops.automation.jobs.model import Job
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import Nesting
+from tests.support.mistakes import by_older_release
 
 pytestmark = pytest.mark.long
 
@@ -39,7 +40,8 @@ def follow(office: Nesting, end: str) -> tuple[str, list[str]]:
 @pytest.mark.parametrize("work", [{}, {"task": None, "workflow": {"tasks": {"send": PLAIN}}}], ids=["task", "workflow"])
 def test_the_day_is_kept_with_a_warning_whose_advice_works(office: Nesting, work: dict[str, Any]) -> None:
     office.put("ann", "jobs/load", **LOAD)
-    (stored,) = office.put("ann", "jobs/mail", **MAIL | work)["warnings"]
+    with by_older_release():
+        (stored,) = office.put("ann", "jobs/mail", **MAIL | work)["warnings"]
 
     day, (warning,) = follow(office, NIGHT)
     assert day == "2026-03-08"
@@ -52,10 +54,14 @@ def test_the_day_is_kept_with_a_warning_whose_advice_works(office: Nesting, work
         assert follow(office, NIGHT) == (expected, [])
 
 
-def test_apply_and_the_copy_of_a_follower_warn_too(office: Nesting) -> None:
-    _, answer = office.apply("ann", MAIL | {"jobId": "mail"}, LOAD | {"jobId": "load"})
+def test_apply_and_the_copy_of_a_follower_refuse_it(office: Nesting) -> None:
+    jobs = (MAIL | {"jobId": "mail"}, LOAD | {"jobId": "load"})
+    status, answer = office.apply("ann", *jobs)
+    assert status == 422
     assert "day: {from: day}" in str(answer)
 
+    with by_older_release():
+        office.apply("ann", *jobs)
     page = office.browser("ann").get("/new-job?from=mail").text
     assert "day: {from: day}" in page
     assert "The copy follows the same job as soon as you create it" in page

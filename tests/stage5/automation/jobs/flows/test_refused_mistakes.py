@@ -12,7 +12,7 @@ from tests.stage5.agents.joined.servers import Site
 
 pytestmark = pytest.mark.long
 
-PARAMS = {"day": {"default": "monday"}, "dry": {"type": "boolean", "default": False}}
+PARAMS = {"day": {"default": "monday"}, "dry_run": {"type": "boolean", "default": False}}
 WRITE = 'echo ran >> "$LEDGER"'
 LIST = ["sh", "-c", 'echo "$@" >> "$LEDGER"', "sh"]
 
@@ -47,9 +47,9 @@ MISTAKES = [
     (task(["touch", "$LEDGER", "&&", "date"]), "a list runs without a shell"),
     (task(["date", "|", "tee", "$LEDGER"]), "a list runs without a shell"),
     (task(["date", ">", "$LEDGER"]), "a list runs without a shell"),
-    (task(f'[ -n "$PARAM_DRY" ] || {WRITE}'), "treats both alike"),
-    (task(f'[ "$PARAM_DRY" = 1 ] || {WRITE}'), "treats both alike"),
-    (task('echo ${PARAM_DRY:+--dry-run} >> "$LEDGER"'), "treats both alike"),
+    (task(f'[ -n "$PARAM_DRY_RUN" ] || {WRITE}'), "treats both alike"),
+    (task(f'[ "$PARAM_DRY_RUN" = 1 ] || {WRITE}'), "treats both alike"),
+    (task('echo ${PARAM_DRY_RUN:+--dry-run} >> "$LEDGER"'), "treats both alike"),
     (task(env={"OUT": "$HOME/out"}), "stay plain text"),
     (task(env={"OUT": "~/out"}), "stay plain text"),
     (task(env={"PATH": "/opt/bin:$PATH"}), "stay plain text"),
@@ -71,7 +71,7 @@ RIGHT_USES = [
     (task('echo ${PARAM_X:-default} $PARAM_DAY >> "$LEDGER"'), "default monday"),
     (task('echo "{{day}}" | sed "s/{{day}}/$PARAM_DAY/" >> "$LEDGER"'), "monday"),
     (task('# dts: ignore[plain-text]\necho "{{ params.day }}" >> "$LEDGER"'), "{{ params.day }}"),
-    (task(f'[ "$PARAM_DRY" = 1 ] || [ "$PARAM_DRY" = true ] || {WRITE}'), "ran"),
+    (task(f'[ "$PARAM_DRY_RUN" = 1 ] || [ "$PARAM_DRY_RUN" = true ] || {WRITE}'), "ran"),
     (task('echo ${TASK_SCHEDULED_AT:-now} >> "$LEDGER"'), "now"),
     (task(LIST, args=["prices in $USD"]), "prices in $USD"),
     (task(retries=0, retryDelay=60), "ran"),
