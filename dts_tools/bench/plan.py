@@ -13,7 +13,7 @@ from dts_tools.bench.throughput import bulk, drain, python, spawn, stream
 
 BARE_STORE = "the store's scripts, called in a loop"
 BARE_WAY = "the same or, with Kafka, two messages"
-BARE_COMMAND = "sh -c true between two writes that are synced to disk"
+BARE_COMMAND = "bash -c true between two writes that are synced to disk"
 BARE_PYTHON = "posix_spawn of python in a loop per core"
 
 
@@ -106,7 +106,7 @@ SECTIONS: Mapping[str, Section] = {
         200,
         {
             "spawn.argv": MeasurementSpec("/bin/true as a list", RATE, "posix_spawn in a loop per core"),
-            "spawn.shell": MeasurementSpec("/bin/true by sh -c", RATE, "posix_spawn of sh in a loop per core"),
+            "spawn.shell": MeasurementSpec("/bin/true by bash -c", RATE, "posix_spawn of bash in a loop per core"),
         },
     ),
     "python": Section(

@@ -108,7 +108,7 @@ def _run_durably(file: Path) -> None:
     with file.open("ab", buffering=0) as journal:
         journal.write(b"task\n")
         os.fdatasync(journal.fileno())
-        os.waitpid(os.posix_spawnp("sh", ["sh", "-c", COMMAND["content"]], os.environ), 0)
+        os.waitpid(os.posix_spawnp("bash", ["bash", "-c", COMMAND["content"]], os.environ), 0)
         journal.write(b"result\n")
         os.fdatasync(journal.fileno())
 

@@ -5,6 +5,7 @@ import time
 from collections.abc import Sequence
 
 from common.domain.task import Submission
+from common.text.syntax.shell import STRICT_OPTIONS
 from dts_tools.bench.baselines import StoreBaseline
 from dts_tools.bench.measurements import Reading
 from dts_tools.bench.noop import TYPE, noops
@@ -51,7 +52,7 @@ def spawn(place: Target, count: int, progress: Progress) -> list[Reading]:
             _program_rate(system, as_list, count, WARM_UP, lambda done, _: progress(done, 2 * count)),
             _program_rate(system, by_shell, count, WARM_UP + count, lambda done, _: progress(count + done, 2 * count)),
         ]
-    floors = [spawn_rate([PROGRAM], count), spawn_rate(["sh", "-c", PROGRAM], count)]
+    floors = [spawn_rate([PROGRAM], count), spawn_rate(["bash", *STRICT_OPTIONS, "-c", PROGRAM], count)]
     return [Reading(*reading) for reading in zip(("spawn.argv", "spawn.shell"), rates, floors, strict=True)]
 
 

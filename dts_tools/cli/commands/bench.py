@@ -65,7 +65,7 @@ def bench(
       stream     no-op tasks submitted while the agent works
       bulk       how fast tasks are submitted
       latency    from submitting a task until its result is stored, at 50 a second
-      spawn      tasks that are programs: /bin/true as a list, and by sh -c
+      spawn      tasks that are programs: /bin/true as a list, and by bash -c
       python     empty Python scripts, and calls of a Python function
       kill       from cancelling a task until its whole process tree has ended
 

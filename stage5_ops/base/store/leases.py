@@ -18,7 +18,6 @@ class StoredLease:
 
     boot = text_field("boot")
     host = text_field("host")
-    version = text_field("version")
     types = Field("types", lambda types: frozenset(filter(None, (types or "").split(","))))
     users = text_field("users")
     """The users as which it can run tasks, separated by commas."""

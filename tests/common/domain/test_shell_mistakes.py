@@ -68,8 +68,8 @@ def test_a_variable_gets_a_warning_if_it_seems_to_be_written_for_a_shell() -> No
         ("podman --remote run etl", "podman"),
         ("trap 'rm x' TERM; docker run etl & wait", "docker"),
         ("trap 'docker kill a' TERM; docker run --name a etl", "docker"),
-        ("trap 'docker kill a' EXIT; docker run --name a etl & wait", "docker"),
-        ("#!/bin/bash\ntrap 'docker kill a' EXIT; docker run --name a etl", ""),
+        ("#!/bin/sh\ntrap 'docker kill a' EXIT; docker run --name a etl & wait", "docker"),
+        ("trap 'docker kill a' EXIT; docker run --name a etl", ""),
         ("stop() { docker stop a; }; trap stop INT TERM; docker run --name a etl & wait", ""),
         ("docker run -d --restart always web; docker compose up -d", ""),
         ("podman run --rm etl sh -c x", ""),
@@ -164,7 +164,7 @@ def test_an_item_that_its_program_understands_gets_no_warning(line: str) -> None
 
 def test_a_list_gets_the_checks_of_a_text() -> None:
     assert found(["ls", "\u2013l"]) == ["\u2013"]
-    assert found(["sh", "-ec", "source env"]) == found(["sh", "-c"], args=["source env"]) == ["source"]
+    assert found(["sh", "-ec", "curl x?a&b=2"]) == found(["sh", "-c"], args=["curl x?a&b=2"]) == ["&"]
     assert found(["sh", "-c", "./clean.sh", "sh"], args=["-n"]) == ["args"]
     assert found(["sh", "-c", './clean.sh "$@"'], args=["-n"]) == ["args"]
     assert found(["sh", "-c", './clean.sh "$@"', "sh"], args=["-n"]) == []

@@ -23,7 +23,7 @@ from stage1_mvp.agent.store_report import stored_result_log_entries
 from stage5_ops.agents.enrollment.identity_store import Identity
 from stage5_ops.agents.gateway.manager.needs import JoinedNeeds
 from stage5_ops.agents.gateway.manager.store import GatewayStore, OutputChunk
-from stage5_ops.agents.gateway.manager.strict_scripts import StrictScripts
+from stage5_ops.agents.gateway.manager.strict_scripts import AgentShells, with_strict_header
 from stage5_ops.base.agent_api import protocol
 from stage5_ops.base.agent_api.artifact_protocol import UPLOADED
 from stage5_ops.base.agent_api.conversion import (
@@ -50,7 +50,7 @@ class JoinedAttempts:
     def __init__(self, store: TaskStore) -> None:
         self._store, self._gateway = store, GatewayStore(store)
         self._needs = JoinedNeeds(store)
-        self._strict_scripts = StrictScripts(store)
+        self._shells = AgentShells(self._gateway)
 
     def start(self, who: Identity, request: protocol.StartRequest) -> Pipelined[protocol.StartAnswer]:
         """Store the results that the request brings, and ask the start gate."""
@@ -59,6 +59,7 @@ class JoinedAttempts:
             confirmed = self._store.confirm(attempts, who.agent, request.boot)
             return protocol.StartAnswer(grants=[protocol.Grant(answer=_told(answer)) for answer in confirmed])
         results = yield from self._read_results(request.ends, who.agent)
+        uses_sh = yield from self._shells.uses_sh(who.agent, request.boot)
         outcomes, answers = yield from self._store.report_and_start(results, attempts, who.agent, request.boot)
         reported = self._record(results, outcomes, who.agent) if results else []
         log_entries = [
@@ -66,10 +67,9 @@ class JoinedAttempts:
         ]
         log_by_outcome(log, "asked to start", log_entries, agent=who.agent, boot=request.boot)
         needed = yield from self._needs.of_granted([task for _, task in answers if task])
-        grants = [
-            _grant(answer, task and self._strict_scripts.for_agent(task, who.agent, request.boot))
-            for answer, task in answers
-        ]
+        if uses_sh:
+            answers = [(answer, task and with_strict_header(task)) for answer, task in answers]
+        grants = [_grant(answer, task) for answer, task in answers]
         return protocol.StartAnswer(grants=grants, ends=reported, needed=needed)
 
     def output(self, who: Identity, request: protocol.OutputRequest) -> Pipelined[protocol.OutputAnswer]:

@@ -69,6 +69,11 @@ class GatewayStore:
         answer, length = yield ScriptCall(self._scripts, "take_lease", agent, used, args)
         return Answer(answer), length / 1000
 
+    def agent_release(self, agent: str) -> Pipelined[tuple[str, str]]:
+        """Return the boot that has the agent's lease, and its release of dts. Each is '' if it is unknown."""
+        boot, release = yield ScriptCall(self._reading, "agent_release", "", [self._keys.agent(agent)], [])
+        return boot, release
+
     def lapsed_at(self, agent: str, seconds: float) -> int:
         """Return the present time (ms) if the agent has neither stopped nor renewed its lease for `seconds`; else 0."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:

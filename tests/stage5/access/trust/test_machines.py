@@ -51,7 +51,7 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
             """Start the job. Ann's task then reads its environment and its file. Returns the ids of both."""
             run = ann.run_job("dump").run_id
             paths = until(lambda: ann.log(run), 60).strip()
-            return run, ann.submit(f"cat {paths} | tr '\\0' '\\n'; id -un", user="daemon").task_id
+            return run, ann.submit(f"set +e; cat {paths} | tr '\\0' '\\n'; id -un", user="daemon").task_id
 
         def stop(agent: JoinedAgent, *task_ids: str) -> None:
             admin.cancel(task_ids)

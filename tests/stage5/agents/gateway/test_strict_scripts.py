@@ -27,6 +27,10 @@ def test_an_older_agent_gets_a_script_that_names_a_strict_bash(rig: Rig, tmp_pat
     assert rig.task("a").spec.content == written
 
 
+def test_a_call_of_a_url_gets_no_script(rig: Rig) -> None:
+    assert granted_content(rig, "0.25.0", content="", http={"url": "https://shop.example/report"}) == ""
+
+
 @pytest.mark.parametrize(
     ("version", "content", "kind"),
     [
