@@ -18,6 +18,10 @@ class ProgressUpdate:
     seconds_left: int | None = None
     flaw: str = ""
     """Why a value was dropped: a key of dts_client.checkpoints.FLAWS, or ''."""
+    has_artifacts: bool | None = None
+    """Whether the attempt had written artifacts when it wrote `text`; None if its agent does not report that."""
+    started_over: bool = False
+    """Whether the attempt got the progress of an earlier one, and has replaced that value without reading it."""
 
 
 def encode_progress(update: ProgressUpdate | None) -> dict[str, Any]:
@@ -31,5 +35,7 @@ def decode_progress(found: object) -> ProgressUpdate | None:
     """Read the field `progress`. An invalid value is ignored, so that the rest of its message is still stored."""
     match found:
         case {"number": int(number), "text": str(text), "seconds_left": int() | None as left, "flaw": str(flaw)}:
-            return ProgressUpdate(number, text, left, flaw)
+            has_artifacts = found.get("has_artifacts")
+            known = has_artifacts if isinstance(has_artifacts, bool) else None
+            return ProgressUpdate(number, text, left, flaw, known, found.get("started_over") is True)
     return None

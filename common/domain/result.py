@@ -121,7 +121,7 @@ class Result:
     gaps_json: str = ""
     """Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
     killed_programs: tuple[str, ...] = field(default=(), kw_only=True)
-    """The names of the background processes that had not finished. Only a warning leaves the agent."""
+    """The names of the background processes that had not finished. Only the error leaves the agent."""
     retry_after: RetryTime | None = field(default=None, kw_only=True)
     """The time of the next attempt, if a function has raised RetryAfter."""
 
@@ -141,6 +141,20 @@ class Result:
     def handed_back(self) -> bool:
         """Whether the task is released to PENDING without using up a retry, because its agent is the cause."""
         return self.reason in HANDED_BACK
+
+    def incomplete(self, why: str) -> "Result":
+        """Return a success as a failure with this error. It is not retried, because the command has already run.
+
+        Any other result keeps its status, and its error mentions `why`, too.
+        """
+        if self.status is not Status.SUCCESS:
+            return self.with_note(why)
+        failed = replace(self, status=Status.FAILED, reason=Reason.EXECUTOR_ERROR, error=why, retryable=False)
+        return replace(failed, returned_json="", gaps_json="")
+
+    def with_note(self, note: str) -> "Result":
+        """Return a copy whose error ends with this text. The status does not change."""
+        return replace(self, error=f"{self.error}; {note}" if self.error else note)
 
     def warn(self, kind: str, message: str) -> "Result":
         """Return a copy with one more warning, which the run keeps if this is a success."""

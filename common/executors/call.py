@@ -100,11 +100,13 @@ class CallExecutor:
                 call.flush()
                 return interpreters.fork(writing, call.fileno(), interpreter)
 
-            result = self._commands.run(task, [function], cancelled, output, start=start)
-            outcome = _outcome_in(call, task)
-        if isinstance(late := outcome.get("late"), list):
-            interpreters.learn(module for module in SAFE if module in late)
-        return explained(result, outcome)
+            def explain(result: Result) -> Result:
+                outcome = _outcome_in(call, task)
+                if isinstance(late := outcome.get("late"), list):
+                    interpreters.learn(module for module in SAFE if module in late)
+                return explained(result, outcome)
+
+            return self._commands.run(task, [function], cancelled, output, start=start, explain=explain)
 
     def _run_in_new_python(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
         user, program = self._context.user, Path(PROGRAM)
@@ -132,10 +134,11 @@ class CallExecutor:
                 paths=replace(command.paths.reading(*programs), modules=tuple(filter(None, [directory, *searched]))),
             )
 
+        def explain(result: Result) -> Result:
+            return explained(result, _outcome_in(call, task))
+
         with call:
-            return explained(
-                self._commands.run(task, [function], cancelled, output, adapt=adapt), _outcome_in(call, task)
-            )
+            return self._commands.run(task, [function], cancelled, output, adapt=adapt, explain=explain)
 
     def _load_workers(self) -> "WorkerRunner":
         from common.executors.reuse.runner import WorkerRunner  # Most agents never need it.

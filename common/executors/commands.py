@@ -19,8 +19,9 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
-from common.executors.needs import NeedsWriter, with_input_warnings
-from common.executors.observed import with_killed_programs
+from common.executors.incomplete_inputs import IncompleteInput, check_inputs
+from common.executors.needs import NeedsWriter
+from common.executors.observed import check_killed_programs
 from common.executors.process import run_process
 from common.executors.progress.files import PROGRESS_FILE_NAME
 from common.executors.spawn import Command, Start
@@ -139,18 +140,20 @@ class CommandRunner:
         *,
         start: Start | None = None,
         adapt: Callable[[Command], Command] | None = None,
+        explain: Callable[[Result], Result] | None = None,
     ) -> Result:
         """Run `argv` for this attempt in a temporary directory, wait for its end, and clean up.
 
         `files` (name to content) are scripts to put into that directory. `start` replaces the function that starts the
-        process. `adapt` returns the command to run instead of the prepared one.
+        process. `adapt` returns the command to run instead of the prepared one. `explain` adds what the process has
+        reported to its result.
         """
         if cwd_failure := self.check_cwd(task):
             return cwd_failure
         dependency_results_dir = None
         progress_dir = None
         try:
-            dependency_results_dir, input_warnings = self.write_needs(task, cancelled)
+            dependency_results_dir, incomplete_inputs = self.write_needs(task, cancelled)
             progress_dir = self._progress_directories.acquire(self._owner)
             progress_file = f"{progress_dir.path}/{PROGRESS_FILE_NAME}"
             self._context.progress.open(task, progress_file, self._context.user)
@@ -171,8 +174,8 @@ class CommandRunner:
             chown_failure = self.chown_to_task_user(directory, dependency_results_dir, task.paths.files)
             process_groups = self._context.enclosures
             result = chown_failure or run_process(command, cancelled, output, process_groups, start)
-            result_with_warnings = with_killed_programs(result, task.spec)
-            return with_input_warnings(result_with_warnings, input_warnings)
+            explained = explain(result) if explain else result
+            return check_inputs(check_killed_programs(explained, task.spec), incomplete_inputs)
         finally:
             # A sandboxed task may have given another sandbox access to its directory, so that is never reused.
             reusable = _all_processes_have_ended(result) and not self._context.sandbox
@@ -256,10 +259,11 @@ class CommandRunner:
             return None
         return failure(Reason.SPAWN_ERROR, f"cwd: this agent can't use {cwd!r} as a directory; {hint}")
 
-    def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[str]]:
+    def write_needs(self, task: Task, cancelled: Cancellation) -> tuple[Path | None, list[IncompleteInput]]:
         """Write the results and files of the tasks that this task depends on into a new directory, for $TASK_NEEDS.
 
-        Returns that directory, or None if the task has no dependencies, and a list of warnings. Raises OSError.
+        Returns that directory, or None if the task has no dependencies, and its entries that can't be read.
+        Raises OSError.
         """
         # `spec.needs` names the dependencies, and `task.needed` has their results.
         has_dependencies = task.needed or task.spec.needs
@@ -267,16 +271,16 @@ class CommandRunner:
             return None, []
         needs_dir = self._directories.make_needs()
         try:
-            writer = NeedsWriter(needs_dir, cancelled, str(task.spec.content), task.spec.timeout)
+            writer = NeedsWriter(needs_dir, cancelled, task.spec.timeout)
             # Small results may have arrived together with the task. Otherwise they are fetched now.
             results_sent_with_task = task.granted_needs
             if results_sent_with_task:
-                result_warnings = writer.write_granted(results_sent_with_task)
+                incomplete_results = writer.write_granted(results_sent_with_task)
             else:
                 fetch_results = self._context.needed
-                result_warnings = writer.write(lambda: fetch_results(task))
-            file_warnings = self._context.needed_files(task, needs_dir, cancelled)
-            return needs_dir, [*result_warnings, *file_warnings]
+                incomplete_results = writer.write(lambda: fetch_results(task))
+            incomplete_files = self._context.needed_files(task, needs_dir, cancelled)
+            return needs_dir, [*incomplete_results, *incomplete_files]
         except OSError:
             remove_directory(needs_dir)
             raise

@@ -11,6 +11,7 @@ from common.domain.needed import NeededResult
 from common.domain.task import Task
 from common.executors.containment.process_group import ProcessGroups
 from common.executors.containment.process_trees import ProcessTrees
+from common.executors.incomplete_inputs import IncompleteInput
 from common.executors.needs import granted_results
 from common.executors.progress.files import ProgressFiles
 from common.executors.spawn import Sandbox
@@ -63,8 +64,8 @@ class ExecutorContext:
     """Creates the process group of each attempt."""
     needed: Callable[[Task], Sequence[NeededResult]] = granted_results
     """Returns the results for a task's $TASK_NEEDS; may raise Unavailable."""
-    needed_files: Callable[[Task, Path, Cancellation], Sequence[str]] = lambda *_: ()
-    """Stage 5 adds files to a filled $TASK_NEEDS. Returns warnings; may raise OSError."""
+    needed_files: Callable[[Task, Path, Cancellation], Sequence[IncompleteInput]] = lambda *_: ()
+    """Stage 5 adds files to a filled $TASK_NEEDS. Returns the incomplete ones; may raise OSError."""
     user: TaskUser | None = None
     """The user of all its tasks, if that is not the agent's."""
     reuse: ReuseLimits = field(default_factory=ReuseLimits)

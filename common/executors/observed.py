@@ -1,23 +1,26 @@
-"""Adds warnings to a success, from what the agent has observed."""
+"""Judges a success by what the agent has observed."""
+
+from collections.abc import Sequence
 
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task import TaskSpec
-from common.text.attempt_warnings import BACKGROUND_KILLED, attempt_warning
+from common.domain.task_limits import CALL
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning, drops_arguments
-from common.text.syntax.ignores import Kind, ignored
+from common.text.syntax.ignores import Kind, ignored, with_ignore_advice, with_script_advice
 from common.text.syntax.shell import shell_and_script
 
+_LONGEST_NAMES = 300
 
-def with_killed_programs(result: Result, spec: TaskSpec) -> Result:
-    """Return the result with a warning if background processes were killed, unless the task opts out of that."""
-    # A script can turn a kind of warning off with a `dts:` comment. `ignored` returns those kinds.
-    if not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
+
+def check_killed_programs(result: Result, spec: TaskSpec) -> Result:
+    """Return a success as a failure if background processes were killed, unless the task opts out of that."""
+    if result.status is not Status.SUCCESS or not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
         return result
     # A script may start a timer like `(sleep 60; ...) &` and later `kill` it. The leftover `sleep` is harmless.
     if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
         return result
-    return _warn_if_successful(result, spec, BACKGROUND_KILLED, ", ".join(result.killed_programs))
+    return result.incomplete(_killed_programs_error(result.killed_programs, spec))
 
 
 def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:
@@ -27,9 +30,18 @@ def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:
     return result
 
 
-def _warn_if_successful(result: Result, spec: TaskSpec, kind: str, detail: str) -> Result:
-    if result.status is not Status.SUCCESS:
-        return result
+def _killed_programs_error(programs: Sequence[str], spec: TaskSpec) -> str:
+    names = ", ".join(programs)
+    if len(names) > _LONGEST_NAMES:
+        # What is left of a secret before three dots is masked too.
+        names = f"{names[:_LONGEST_NAMES]}..."
+    error = (
+        f"these programs were still running when the task ended, and were killed: {names}. "
+        "Wait for each one (in a shell: `wait PID`), or start a service with `systemd-run`"
+    )
+    if spec.type == CALL:
+        return error
     shell, _ = shell_and_script(spec.content)
-    in_script = spec.type in ("SHELL", "PYTHON") and (isinstance(spec.content, str) or bool(shell))
-    return result.warn(kind, attempt_warning(kind, detail, in_script=in_script))
+    is_script = spec.type in ("SHELL", "PYTHON") and (isinstance(spec.content, str) or bool(shell))
+    advise = with_ignore_advice if is_script else with_script_advice
+    return str(advise(error, Kind.BACKGROUND))

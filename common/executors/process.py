@@ -226,7 +226,7 @@ class _ProcessMonitor:
         return not unfinished_programs(processes)
 
     def _kill_background(self) -> None:
-        """Kill the processes that still run after `linger`, and keep their names for the attempt's warning."""
+        """Kill the processes that still run after `linger`, and keep their names for the attempt's error."""
         processes = read_processes(self.process_group.pids())
         self.killed_programs = unfinished_programs(processes)
         self._kill()

@@ -30,6 +30,10 @@ def encode_progress_argument(update: ProgressUpdate | None) -> str:
         return ""
     # The sequence number lets the store ignore an update that arrives late.
     fields = {"number": update.number, "text": update.text, "left": update.seconds_left or 0}
+    if update.has_artifacts is not None:
+        fields["hasArtifacts"] = update.has_artifacts
+    if update.started_over:
+        fields["startedOver"] = True
     if flaw_message := FLAWS.get(update.flaw):
         # Warnings are stored as JSON lines.
         fields["warning"] = json.dumps({"kind": DROPPED, "flaw": update.flaw, "message": flaw_message}) + "\n"

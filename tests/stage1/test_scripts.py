@@ -25,7 +25,7 @@ def test_scripts_run_and_their_files_are_deleted(
         queue_client.push(SOCKET, type="PYTHON", taskId="a-task-" + 121 * "x"): "True [1, 2]\n",
         queue_client.push("pwd", cwd="/usr"): "/usr\n",
         queue_client.push(f"#!{python}\nprint('é')", scriptEncoding="utf-8"): "é\n",
-        queue_client.push("sleep 60 >/dev/null 2>&1 & sleep 60 >/dev/null 2>&1 &"): "",
+        queue_client.push("sleep 60 >/dev/null 2>&1 & sleep 60 >/dev/null 2>&1 &  # dts: ignore[background]"): "",
     }
     ended = queue_client.succeeded(*pushed)
     assert [queue_client.log(task_id) for task_id in pushed] == list(pushed.values())

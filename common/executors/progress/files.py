@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from common.domain.progress import ProgressUpdate
 from common.domain.task import Task
+from common.executors.progress.resumed import ResumedProgress
 from common.executors.progress.tracker import ProgressTracker
 from common.executors.user import TaskUser
 from common.executors.written_file import NotOwnFile, read_written
@@ -31,6 +32,7 @@ class _OpenFile:
     path: str
     user: TaskUser | None
     opened_at: float
+    resumed: ResumedProgress | None = None
     next_read: float = 0.0
     unfinished_reads: int = 0
 
@@ -53,6 +55,8 @@ class ProgressFiles:
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         self.has_secret: Callable[[Task, str], bool] = lambda *_: False
         """Returns whether a text would be masked in the task's output. Stage 5 sets it."""
+        self.has_artifacts: Callable[[Task], bool | None] = lambda _: None
+        """Returns whether a running attempt has written artifacts. Stage 5 sets it."""
         self._now = now
         self._lock = threading.Lock()
         self._open_files: dict[tuple[str, int], _OpenFile] = {}
@@ -72,7 +76,8 @@ class ProgressFiles:
                 file.write(f"{last_progress.text}\n".encode(errors="replace"))
                 if user:
                     os.fchown(file.fileno(), user.uid, user.gid)
-        self._open_files[key] = _OpenFile(task, path, user, self._now())
+        resumed = ResumedProgress(path, task.spec) if last_progress else None
+        self._open_files[key] = _OpenFile(task, path, user, self._now(), resumed)
 
     def close(self, task: Task, *, used: bool) -> None:
         """Stop watching an attempt's progress file, so that its path can be reused. Read it once more if `used`."""
@@ -80,6 +85,8 @@ class ProgressFiles:
             file = self._open_files.pop((task.task_id, task.attempt), None)
             if file and used:
                 self._read(file, last=True)
+            if file and file.resumed:
+                file.resumed.close()
 
     def poll(self, task: Task) -> ProgressUpdate | None:
         """Read the file of a running attempt if that is due. Returns an update if the value has changed."""
@@ -102,6 +109,9 @@ class ProgressFiles:
         return None
 
     def _read(self, file: _OpenFile, *, last: bool) -> ProgressUpdate | None:
+        if file.resumed and not file.resumed.is_replaced():
+            # The agent's own read would count as the task's.
+            return None
         task = file.task
         first = ProgressTracker(str(task.progress or ""), file.opened_at)
         tracker = self._trackers.setdefault((task.task_id, task.attempt), first)
@@ -111,15 +121,19 @@ class ProgressFiles:
         except BadProgress as error:
             tracker.drop(str(error))
         else:
-            if text and text != tracker.text:
-                self._record_value(task, text, tracker)
+            # An attempt that has started over can reach the same value as the earlier one.
+            is_first = file.resumed and file.resumed.started_over and not before.text
+            if text and (text != tracker.text or is_first):
+                self._record_value(file, text, tracker)
         return None if tracker.update is before else tracker.update
 
-    def _record_value(self, task: Task, text: str, tracker: ProgressTracker) -> None:
-        if self.has_secret(task, text):
+    def _record_value(self, file: _OpenFile, text: str, tracker: ProgressTracker) -> None:
+        if self.has_secret(file.task, text):
             tracker.drop("secret")
         else:
             tracker.keep(text, self._now())
+            started_over = bool(file.resumed and file.resumed.started_over)
+            tracker.describe(has_artifacts=self.has_artifacts(file.task), started_over=started_over)
 
 
 def exists(path: str) -> bool:

@@ -26,6 +26,10 @@ class ProgressTracker:
         left = self._estimate(fraction_of(text), now)
         self.update = replace(self.update, number=self.update.number + 1, text=text, seconds_left=left)
 
+    def describe(self, *, has_artifacts: bool | None, started_over: bool) -> None:
+        """Add to the value that was just kept what it says about the attempt's artifacts."""
+        self.update = replace(self.update, has_artifacts=has_artifacts, started_over=started_over)
+
     def drop(self, flaw: str) -> None:
         """Record why a value was refused."""
         if flaw != self.update.flaw:

@@ -18,8 +18,8 @@ from common.executors.commands import CommandRunner, marker_variables
 from common.executors.context import ExecutorContext
 from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
-from common.executors.needs import with_input_warnings
-from common.executors.observed import with_killed_programs
+from common.executors.incomplete_inputs import check_inputs
+from common.executors.observed import check_killed_programs
 from common.executors.outcomes import explained, read_outcome
 from common.executors.progress.files import exists
 from common.executors.reuse.pool import WorkerPool
@@ -60,14 +60,14 @@ class WorkerRunner:
             return refused
         try:
             key = sharing_key(task.spec)
-            needs, warnings = self._commands.write_needs(task, cancelled)
+            needs, incomplete = self._commands.write_needs(task, cancelled)
         except OSError as error:
             return machine_failure(error)
         if not needs:
             return self._run(_Call(task, cancelled, output, key, None))
         try:
             call = _Call(task, cancelled, output, key, self._commands.short_path(needs))
-            return with_input_warnings(self._commands.chown_to_task_user(needs) or self._run(call), warnings)
+            return check_inputs(self._commands.chown_to_task_user(needs) or self._run(call), incomplete)
         finally:
             remove_directory(needs)
 
@@ -145,8 +145,8 @@ class WorkerRunner:
             if worker.calls > 1:
                 return None
         answer = worker.process.answer()
-        result = with_killed_programs(result, task.spec)
-        return explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
+        result = explained(result, read_outcome(answer.report or "{}", answer.returned) if answer.state else {})
+        return check_killed_programs(result, task.spec)
 
     def _answered(self, worker: StartedWorker, call: _Call, answer: Answer) -> Result:
         """Return the result of a call that has left nothing running, and keep its worker if possible."""

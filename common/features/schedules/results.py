@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from common.domain.ids import task_id_of
 from common.domain.status import Status
 from common.features.stage5.jobs.approval_reports import has_open_request
-from common.features.stage5.run_warnings import Warnings, decode_warnings, task_warnings
+from common.features.stage5.run_warnings import Warnings, decode_warnings, steps_without_machines, task_warnings
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.store import WorkflowOperations
 from common.transports.redis.client import redis_errors
@@ -148,9 +148,13 @@ def workflow_run_state(hashes: Iterable[Mapping[str, str]], own: Mapping[str, st
     """
     hashes, own = list(hashes), own or {}
     found = [[fields.get(name, "") for name in _OF_A_MEMBER] for fields in hashes]
+    incomplete = steps_without_machines(own.get("warnings"))
+    lacking = {at for at, name in enumerate(own.get("tasks", "").split()) if name.partition(".")[0] in incomplete}
     tasks = [
-        WorkflowTaskState("", Status(status), int(bool(started)), cause, finished_at=finished)
-        for status, started, cause, finished in found
+        WorkflowTaskState(
+            "", Status(status), int(bool(started)), cause, finished_at=finished, lacks_machine=at in lacking
+        )
+        for at, (status, started, cause, finished) in enumerate(found)
         if status in Status.__members__
     ]
     if not tasks:

@@ -20,7 +20,7 @@ from common.domain.task_fields import BaseFields, FieldRules, in_field, sorted_b
 from common.domain.task_limits import CALL
 from common.features.stage5.files import BundleId
 from common.features.stage5.http_call import HttpField
-from common.features.stage5.jobs.parameter_names import check_names
+from common.features.stage5.jobs.parameter_names import check_names, variable_of
 from common.features.stage5.rates import RateText
 from common.text.phrases import phrase
 
@@ -147,14 +147,30 @@ class HttpFields(BaseFields):
             check_names(self.kwargs)
 
 
+def params_without_variables(spec: Any) -> list[str]:
+    """Return the names of the parameters that a command gets only as files, because they don't fit into variables."""
+    if spec.type == CALL or spec.http:
+        return []
+    return [name for name in spec.kwargs if variable_of(name) not in spec.env]
+
+
+def _has_large_params(spec: Any) -> bool:
+    if spec.content or spec.http:
+        return bool(params_without_variables(spec))
+    # Placement reads neither the command nor `env`. Its copy of `kwargs` has true for each such parameter.
+    return any(spec.kwargs.values())
+
+
 _ONLY_FOR_PROGRAMS = ("args", "script_encoding", "dependencies", "reuse", "retry_on", "encoded")
 WAIT, PROJECT, PARAM_FILES = "onAgentLost:wait", "dependencies:project", "paramFiles"
+LARGE_PARAMS = "paramFiles:large"
 EXPECT_TEXT = "http:expect.text"
 STAGE_5_VALUES: Mapping[str, Callable[[Any], object]] = {
     WAIT: lambda spec: spec.on_agent_lost == "wait",
     PROJECT: lambda spec: spec.dependencies == "project",
     # Only the server gives `kwargs` to a command: they become the files in $TASK_PARAMS.
     PARAM_FILES: lambda spec: spec.kwargs and spec.type != CALL,
+    LARGE_PARAMS: _has_large_params,
     EXPECT_TEXT: lambda spec: spec.http and "text" in spec.http.get("expect", ()),
 }
 """Values of fields that need more than their field does, and whether a task has each."""

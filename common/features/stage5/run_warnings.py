@@ -12,7 +12,8 @@ from typing import Any, cast
 from common.domain.task_limits import MOST_WARNINGS
 from common.features.stage5.jobs.repeat import Repeat, repeat_text
 from common.features.stage5.teams.projects import without_project_prefix
-from common.text.attempt_warnings import BACKGROUND_KILLED, read_attempt_warning
+from common.text.decoding import UNSAFE
+from common.text.formatting import json_object
 from common.text.phrases import Phrase, id_of, phrase, values_of
 from common.text.syntax.arguments import ARGS_DROPPED, dropped_arguments_warning
 from dts_client.checkpoints import DROPPED
@@ -23,7 +24,6 @@ LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "r
 OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
 SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
-PARTIAL_ARTIFACTS = "partial-artifacts"
 TWO_RATES = "two-rates"
 OUTPUT_LOST = "output-lost"
 ALLOWED_FAILURE = "allowed-failure"
@@ -38,6 +38,8 @@ AT_START = (OVERLAP, NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 _OF_OLDER_RUNS = ("nothing-begun", "rollback-skipped", "unclear-rollback", "rolled-back")
 """The kinds about rollbacks that only stored runs have. Their records name a `step`."""
+REQUIRED = "required"
+"""The member of a LEFT_OUT record with the steps whose run fails without that machine."""
 Warnings = tuple[RunWarning, ...]
 
 
@@ -75,6 +77,23 @@ def task_warnings(fields: Mapping[str, str]) -> Warnings:
         return warnings
     in_any_status = (DROPPED, TWO_RATES, *_OF_OLDER_RUNS, OUTPUT_LOST, DURING_PAUSE, REPEATS)
     return tuple(warning for warning in warnings if warning.kind in (*in_any_status, *AT_START))
+
+
+def steps_without_machines(text: str | None) -> frozenset[str]:
+    """Return the steps that lack a required machine, given the field of their workflow."""
+    if not text or REQUIRED not in text:
+        return frozenset()
+    return frozenset(step for record in _left_out(text) for step in record[REQUIRED])
+
+
+def missed_machines_error(text: str | None) -> str:
+    """Return why a workflow has failed although none of its tasks has, given its field; or ''."""
+    return next((_message(record) for record in _left_out(text or "")), "")
+
+
+def _left_out(text: str) -> list[dict[str, Any]]:
+    records = map(json_object, text.splitlines())
+    return [record for record in records if record.get("kind") == LEFT_OUT and record.get(REQUIRED)]
 
 
 def upload_lost(agent: str) -> str:
@@ -137,15 +156,6 @@ def day_advice(record: Mapping[str, str]) -> str:
     return phrase("follower.set-zone", "Give the job `timezone: {}`, or `timezone: UTC` to keep UTC", record["zone"])
 
 
-def partial_artifacts() -> str:
-    """Return the message about an attempt that got the progress of an earlier one, but not its files."""
-    english = (
-        "it got the progress of an earlier attempt, but an empty $TASK_ARTIFACTS, so its artifacts may be incomplete. "
-        "Keep partial results where each attempt can read them, and write the artifacts at the end"
-    )
-    return phrase("run-warning.partial-artifacts", english)
-
-
 def two_rates(key: str, slower: str, faster: str) -> Phrase:
     """Return the message about a key whose tasks have different rates."""
     english = (
@@ -172,7 +182,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return _about_failure(record)
     if record["kind"] in (STALE_VALUE, NEWER_RUN, RESTORED, OLDER_REVISION, REPEATS):
         return _about_old_work(record)
-    if record["kind"] in (*AT_START, PARTIAL_ARTIFACTS, TWO_RATES, DURING_PAUSE):
+    if record["kind"] in (*AT_START, TWO_RATES, DURING_PAUSE):
         return _about_start(record)
     if "message" in record:
         return _from_executor(record)
@@ -186,8 +196,9 @@ def _from_executor(record: Mapping[str, Any]) -> str:
         # Stored runs have this kind. Its message quotes the output, which some receivers of notifications must not get.
         return phrase("run-warning.shell-error", "a shell reported an error and went on; the task's output has it")
     message = str(record["message"])
-    if record["kind"] == BACKGROUND_KILLED:
-        return read_attempt_warning(record["kind"], message)
+    if record["kind"] == "background-killed":
+        # Stored runs have it, with names that processes have chosen.
+        return UNSAFE.sub("?", message)
     phrases = {
         DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
         ARGS_DROPPED: dropped_arguments_warning(),
@@ -205,8 +216,6 @@ def _about_start(record: Mapping[str, Any]) -> str:
         return other_day(record)
     if record["kind"] == NOT_SCHEDULED:
         return not_scheduled()
-    if record["kind"] == PARTIAL_ARTIFACTS:
-        return partial_artifacts()
     if record["kind"] == TWO_RATES:
         return two_rates(record["key"], record["rate"], record["faster"])
     if "schedule" in record:

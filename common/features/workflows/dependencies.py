@@ -60,6 +60,8 @@ class WorkflowTaskState:
     progress: TaskProgress | None = field(default=None, kw_only=True)
     undoes: Sequence[str] = field(default=(), kw_only=True)
     """The steps that it rolls back or cleans up, if its definition names them."""
+    lacks_machine: bool = field(default=False, kw_only=True)
+    """Whether its step has left out a machine that was expected."""
 
     @property
     def skipped(self) -> bool:
@@ -108,14 +110,25 @@ def without_items(tasks: Sequence[WorkflowTaskState]) -> list[WorkflowTaskState]
 
 
 def workflow_status(tasks: Sequence[WorkflowTaskState]) -> Status:
-    """Return the status of a workflow. FAILED if a task failed, even if another one was there to handle it."""
+    """Return the status of a workflow. FAILED if a task failed, even if another one was there to handle it.
+
+    It is also FAILED if a step with `onEach` has run, but not on all machines that were expected.
+    """
     if not all(task.status.final for task in tasks):
         begun = any(task.attempt or task.status.final for task in tasks)
         return Status.RUNNING if begun else Status.PENDING
     ends = {task.how for task in tasks}
     if "failure" in ends:
         return Status.FAILED
-    return Status.CANCELLED if ends & {"cancel", "gone"} else Status.SUCCESS
+    if ends & {"cancel", "gone"}:
+        return Status.CANCELLED
+    is_incomplete = any(task.lacks_machine and task.status is Status.SUCCESS for task in tasks)
+    return Status.FAILED if is_incomplete else Status.SUCCESS
+
+
+def failed_only_for_machines(tasks: Sequence[WorkflowTaskState]) -> bool:
+    """Return whether a workflow has failed only because it has left out a machine."""
+    return workflow_status(tasks) is Status.FAILED and all(task.how == "ok" for task in tasks)
 
 
 def workflow_warnings(own: str | None, tasks: Iterable[tuple[str, Sequence[RunWarning]]]) -> Warnings:

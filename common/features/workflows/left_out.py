@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from redis import Redis
 
-from common.features.stage5.run_warnings import LEFT_OUT, encode_warnings
+from common.features.stage5.run_warnings import LEFT_OUT, REQUIRED, encode_warnings
 from common.features.stage5.trust import callers_trust, kinds_refused
 from common.features.workflows.expansion import Agent, AgentSelection
 from common.features.workflows.workflow import Workflow
@@ -30,7 +30,10 @@ SEEN_WITHIN = 10.0
 def left_out_warnings(
     redis: Redis, keys: Keys, workflow_id: str, workflow: Workflow, each: Mapping[str, AgentSelection]
 ) -> str:
-    """Return the field `warnings` of a new workflow. Raises Unavailable."""
+    """Return a line of the field `warnings` for each machine that a new workflow leaves out. Raises Unavailable.
+
+    The workflow fails at its end because of these lines (`steps_without_machines`).
+    """
     away = {
         name: why
         for fan_out in each.values()
@@ -43,7 +46,8 @@ def left_out_warnings(
     for agent in expected_agents(redis, keys, list(away)) if away else ():
         steps = [name for name, task in tasks.items() if not agent.refuses(task, task.trust or trust)]
         if steps:
-            records.append({"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps})
+            record = {"kind": LEFT_OUT, "agent": agent.agent_id, "why": away[agent.agent_id], "steps": steps}
+            records.append(record | {REQUIRED: [name for name in steps if not tasks[name].allow_failure]})
     # With `run`, the message names the command that adds the machine. A child run can't get one.
     is_child = workflow.job_run and workflow.job_run.cause[:1] == ("parent",)
     return encode_warnings(record if is_child else record | {"run": workflow_id} for record in records)

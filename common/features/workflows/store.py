@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -21,7 +21,7 @@ from common.features.stage5.jobs.approval import WAITING, decode_approval
 from common.features.stage5.jobs.approval_reports import decode_decisions, expired_text
 from common.features.stage5.jobs.job_run import JobRun, decode_job, encode_job, start_fields, warning_fields
 from common.features.stage5.rate_waits import rate_of_line
-from common.features.stage5.run_warnings import Warnings, task_warnings
+from common.features.stage5.run_warnings import Warnings, steps_without_machines, task_warnings
 from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields
 from common.features.stage5.teams.stored_run import StoredRun
@@ -435,7 +435,10 @@ def decode_members(kept: StoredWorkflow, hashes: Sequence[Mapping[str, str]]) ->
     def names_in(needs: str) -> list[str]:
         return [name_of(str(need), workflow_id) for need in json.loads(needs or "[]")]
 
-    return [_task_state(name, kept, fields, names_in) for name, fields in pairs if fields.get("status")]
+    tasks = [_task_state(name, kept, fields, names_in) for name, fields in pairs if fields.get("status")]
+    if incomplete := steps_without_machines(kept.warnings_json):
+        return [replace(task, lacks_machine=task.name.partition(".")[0] in incomplete) for task in tasks]
+    return tasks
 
 
 def _task_state(

@@ -46,6 +46,7 @@ local Quotas = require 'stage5_ops.automation.projects.scripts.quotas'
 local RateLines = require 'stage5_ops.automation.rates.scripts.rate_lines'
 local Rates = require 'stage5_ops.automation.rates.scripts.rates'
 local Repairs = require 'stage5_ops.automation.repairs.scripts.repairs'
+local Resumed = require 'stage5_ops.history.artifacts.scripts.resumed'
 local RetryPlans = require 'stage5_ops.automation.reruns.scripts.retry_plans'
 local Rollbacks = require 'stage5_ops.automation.reruns.scripts.rollbacks'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
@@ -490,9 +491,6 @@ function Hooks.started.task(task, agent_name)
     Overlaps.on_start(task)
     OpenWork.on_start(task)
   end
-  if task.attempt ~= '1' then
-    Warnings.on_later_attempt(task)
-  end
 end
 
 -- May add to the hash that the agent gets. Returns how many bytes of the reply it takes.
@@ -519,7 +517,9 @@ function Hooks.reported.result(task, result)
   end
   if result.uploads ~= '' then
     Values.expect_uploads(task)
-    Warnings.on_artifacts(task)
+  end
+  if result.status == 'SUCCESS' and task.attempt ~= '1' then
+    Resumed.check_artifacts(task, result)
   end
   if result.status == 'FAILED' then
     result.error = Trust.with_withheld(task.key, result.error)
@@ -543,6 +543,11 @@ function Hooks.reported.failure(task, result, after)
     Warnings.on_restart(task.key, task.agent)
   end
   return after
+end
+
+-- Returns more JSON members for the field `progressInfo`, whose `last` value is replaced.
+function Hooks.reported.progress(update, last, attempt)
+  return Resumed.members(update, last, attempt)
 end
 
 -- The agent has not kept a value of $TASK_PROGRESS.

@@ -58,8 +58,10 @@ def _copy_optional_fields(result: Result, returned: Result, task: Task) -> Resul
         result = replace(result, gaps_json=returned.gaps_json)
     if isinstance(returned.retry_after, RetryTime):
         result = replace(result, retry_after=returned.retry_after)
+    if returned.retryable is False:
+        result = replace(result, retryable=False)
     if task.spec.returns:
-        result = replace(result, returned_json=returned.returned_json, retryable=returned.retryable)
+        result = replace(result, returned_json=returned.returned_json)
     # `proof` records how the task's processes ended. Only built-in executors set it, so only with a proof are the
     # remaining fields trusted.
     if not isinstance(returned.proof, TerminationProof):
@@ -71,7 +73,6 @@ def _copy_optional_fields(result: Result, returned: Result, task: Task) -> Resul
         proof=returned.proof,
         background_ended=returned.background_ended,
         returned_json=returned.returned_json,
-        retryable=returned.retryable,
         exception=returned.exception,
     )
 

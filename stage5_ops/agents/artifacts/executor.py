@@ -5,13 +5,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Executor, Output
-from common.domain.result import Result
+from common.domain.result import Reason, Result, failure
 from common.domain.task import Task
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
-from common.executors.needs import with_input_warnings
 from common.features.admission.variable_mistakes import relies_on
-from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from stage5_ops.agents.artifacts.collector import Collector
 from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
@@ -21,6 +19,15 @@ from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
 
 VARIABLE = "TASK_ARTIFACTS"
 _UNSET = "$TASK_ARTIFACTS is not set, because the server has no archive. Set one up, or write ${TASK_ARTIFACTS:-.}"
+
+
+def has_artifacts(task: Task) -> bool:
+    """Return whether a running attempt has put anything into its $TASK_ARTIFACTS."""
+    try:
+        with os.scandir(task.spec.env[VARIABLE]) as entries:
+            return any(entries)
+    except (KeyError, OSError):
+        return False
 
 
 def _is_closed(result: Result, task: Task) -> bool:
@@ -41,8 +48,9 @@ class ArtifactsExecutor:
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         if not self.limits.keeps_files():
-            result = self.executor.run(task, cancelled, output)
-            return _dropped(result, _UNSET) if relies_on(task.spec, VARIABLE) and isinstance(result, Result) else result
+            if relies_on(task.spec, VARIABLE):
+                return replace(failure(Reason.SPAWN_ERROR, _UNSET), retryable=False)
+            return self.executor.run(task, cancelled, output)
         try:
             directory = self.directories.acquire(self.owner_of(task))
         except OSError as error:
@@ -68,7 +76,7 @@ class ArtifactsExecutor:
     def _with_files(self, result: Result, task: Task, directory: Directory) -> Result:
         limits = self.limits.current()
         if not limits.files:
-            return _dropped(result, f"${VARIABLE} was not kept: the server has no archive")
+            return result.incomplete(f"${VARIABLE} was not kept: the server has no archive")
         uid = directory.owner[0] if directory.owner else os.geteuid()
         leaks = LeakFinder(task.secret_values)
         try:
@@ -79,10 +87,8 @@ class ArtifactsExecutor:
                 writer.finish(ListRequest(task_id=task.task_id, attempt=task.attempt, boot=task.boot, **dict(found)))
         except OSError as error:
             why = f"the agent can't write to its spool: {error.strerror}"
-            return _dropped(result, f"${VARIABLE} was not kept: {why}")
-        return _dropped(leaks.warn(replace(result, has_artifacts=True)), not_kept(found))
-
-
-def _dropped(result: Result, message: str) -> Result:
-    """The error has the message too, because a failed attempt keeps no warnings."""
-    return with_input_warnings(result, [message]).warn(ARTIFACT_DROPPED, message) if message else result
+            return result.incomplete(f"${VARIABLE} was not kept: {why}")
+        result = replace(result, has_artifacts=True)
+        if found.skipped:
+            result = result.incomplete(not_kept(found))
+        return leaks.warn(result)

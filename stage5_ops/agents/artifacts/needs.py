@@ -10,15 +10,15 @@ from common.contracts import Cancellation
 from common.domain.errors import Rejected, Unavailable
 from common.domain.needed import NeededUpload
 from common.domain.task import Task
+from common.executors.incomplete_inputs import IncompleteInput, withhold
 from common.executors.input_wait import InputWait
-from common.executors.needs import incomplete_input
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
 from stage5_ops.base.agent_api import artifact_protocol as protocol
 from stage5_ops.base.agent_api.artifact_protocol import REASONS, File, NeededListAnswer, Own
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import A, Call, Q
 
-FOLDER, MISSING = "artifacts", "artifactsMissing"
+FOLDER, KEPT, MISSING = "artifacts", "artifactsKept", "artifactsMissing"
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
 RECONNECT = 30.0
 """After an outage of the server, an upload looks abandoned until its agent is back. Seconds to wait for that."""
@@ -34,7 +34,7 @@ class NeededArtifacts:
     def __init__(self, server: Server, limits: KnownLimits, clock: Clock) -> None:
         self._server, self._limits, self._clock = server, limits, clock
 
-    def __call__(self, task: Task, directory: Path, cancelled: Cancellation) -> list[str]:
+    def __call__(self, task: Task, directory: Path, cancelled: Cancellation) -> list[IncompleteInput]:
         if cancelled.is_set() or not self._limits.keeps_files():
             return []
         # The same for all needed tasks, so that `cp -r "$TASK_NEEDS/NAME/artifacts/." .` works without files too.
@@ -44,7 +44,7 @@ class NeededArtifacts:
         download = _Download(self._server, own, task.spec.timeout, cancelled, self._clock)
         try:
             uploads = task.granted_needs.uploads if task.granted_needs else download.list_uploads()
-            return download.into(directory, uploads, str(task.spec.content))
+            return download.into(directory, uploads)
         except _CancelledError:
             return []
 
@@ -61,16 +61,15 @@ class _Download:
         needs = self._ask(protocol.NEEDS, self._own).needs
         return [NeededUpload(need.task_id, need.name, need.attempt) for need in needs]
 
-    def into(self, directory: Path, uploads: Sequence[NeededUpload], command: str) -> list[str]:
+    def into(self, directory: Path, uploads: Sequence[NeededUpload]) -> list[IncompleteInput]:
         if not uploads:
             return []
-        warnings, there = [], {entry.name for entry in directory.iterdir()}
-        for need in uploads:
-            if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER)):
-                (directory / need.name / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
-                more = f" (and {len(missing) - 1:,} more)" if len(missing) > 1 else ""
-                warnings.append(incomplete_input(need.name, FOLDER, missing[0][:400] + more, command))
-        return warnings
+        there = {entry.name for entry in directory.iterdir()}
+        return [
+            _withhold_files(directory / need.name, missing)
+            for need in uploads
+            if need.name in there and (missing := self._fetch(need, directory / need.name / FOLDER))
+        ]
 
     def _fetch(self, need: NeededUpload, folder: Path) -> list[str]:
         """Write the files of one task. Returns a line for each that is missing."""
@@ -133,6 +132,14 @@ class _Stream:
         data, self._buffer = self._buffer[:most], self._buffer[most:]
         self._offset += len(data) or most
         return data
+
+
+def _withhold_files(folder: Path, missing: Sequence[str]) -> IncompleteInput:
+    """Move the files that have arrived to another name, for a step that can work with only some of them."""
+    (folder / FOLDER).rename(folder / KEPT)
+    (folder / MISSING).write_text("".join(f"{line}\n" for line in missing), "utf-8")
+    more = f" (and {len(missing) - 1:,} more)" if len(missing) > 1 else ""
+    return withhold(folder / FOLDER, f"is incomplete: {missing[0][:400]}{more}")
 
 
 def _write(file: File, stream: _Stream, folder: Path) -> bool:

@@ -3,7 +3,6 @@
 from functools import cached_property
 
 from common.domain.result import Result
-from common.executors.needs import with_input_warnings
 from common.features.stage5.run_warnings import SECRET_IN_ARTIFACT
 from common.features.stage5.secret_values import SecretValues
 from stage5_ops.access.secrets.forms import printed_forms
@@ -46,7 +45,7 @@ class LeakFinder:
             "artifacts contain a secret of this task, and every viewer can download them. Change the secret, and keep "
             f"it out of these files: {', '.join(self._found[:_MOST_NAMED])}{more}"
         )
-        return with_input_warnings(result, [message]).warn(SECRET_IN_ARTIFACT, message)
+        return result.with_note(f"warning: {message}").warn(SECRET_IN_ARTIFACT, message)
 
     @cached_property
     def _patterns(self) -> Patterns:

@@ -3,7 +3,7 @@
 import os
 import tempfile
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -14,11 +14,11 @@ from common.domain.task import Task
 from common.domain.task_limits import CALL
 from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
-from common.executors.needs import with_input_warnings
 from common.features.admission.variable_mistakes import return_warning
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
 from stage5_ops.agents.secrets.files import Owner
+from stage5_ops.agents.values.large_values import LargeValues, refusal_of_variables
 from stage5_ops.agents.values.return_file import read_return
 from stage5_ops.base.gaps import MASK, masked_gaps
 
@@ -39,25 +39,32 @@ class ValuesExecutor:
         if getattr(result, "reason", None) is Reason.EXIT_CODE and (warning := return_warning(task.spec)):
             return replace(result, error=in_sequence([result.error, warning]))
         if getattr(result, "status", None) is Status.SUCCESS and (warning := return_warning(task.spec)):
-            return with_input_warnings(result, [warning])
+            return result.with_note(f"warning: {warning}")
         return result
 
     def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
         if not (spec.returns or spec.kwargs) or spec.type == CALL:
             return self.executor.run(task, cancelled, output)
+        if refusal := refusal_of_variables(spec):
+            return refusal
         owner = self.owner_of(task)
         with ExitStack() as cleanup:
             try:
                 self.work_dir.mkdir(0o700, parents=True, exist_ok=True)
                 directory = Path(tempfile.mkdtemp(prefix=f"{FREE_PREFIX}values.", dir=self.work_dir))
                 cleanup.callback(remove_directory, directory)
-                given = _prepared(task, directory, owner)
+                large_values = cleanup.enter_context(closing(LargeValues(spec)))
+                given = _prepared(task, directory, owner, large_values)
             except OSError as error:
                 return machine_failure(error)
             result = self.executor.run(given, cancelled, output)
             # An executor of another package may return anything.
-            if not spec.returns or getattr(result, "status", None) is not Status.SUCCESS:
+            if getattr(result, "status", None) is not Status.SUCCESS:
+                return result
+            if unread := large_values.why_unread():
+                return result.incomplete(unread)
+            if not spec.returns:
                 return result
             uid = owner[0] if owner else os.geteuid()
             try:
@@ -66,11 +73,11 @@ class ValuesExecutor:
                 gaps = masked_gaps(read_return(directory / _FILE, "lines", uid), value) if may_be_masked else ""
             except ValueError as error:
                 why = f"${RETURN} {error}. The task is not retried, because that would repeat the command's work"
-                return replace(result, status=Status.FAILED, reason=Reason.EXECUTOR_ERROR, error=why, retryable=False)
+                return result.incomplete(why)
             return replace(result, returned_json=value, gaps_json=gaps)
 
 
-def _prepared(task: Task, directory: Path, owner: Owner | None) -> Task:
+def _prepared(task: Task, directory: Path, owner: Owner | None, large_values: LargeValues) -> Task:
     """Fill the directory, give it to the task's user, and return the task with the variables that name it."""
     spec, params = task.spec, directory / "params"
     env = {**spec.env, RETURN: str(directory / _FILE)} if spec.returns else dict(spec.env)
@@ -80,6 +87,7 @@ def _prepared(task: Task, directory: Path, owner: Owner | None) -> Task:
     for name, value in spec.kwargs.items():
         file = params / Path(name).name
         file.write_bytes(as_text(value).encode())
+        large_values.watch(name, file)
         # Without the variable, a script would take a large value for an empty one.
         env.setdefault(f"PARAM_{name.upper()}", f"@{file}")
     if owner:

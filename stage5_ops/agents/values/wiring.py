@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from common.features.stage5.fields import PARAM_FILES
+from common.features.stage5.fields import LARGE_PARAMS, PARAM_FILES
 from common.features.upgrades.versions import RETURNS
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.secrets.wiring import owner_of
@@ -16,4 +16,4 @@ def support_values(process: AgentProcess, users: AgentUsers) -> None:
     process.executors = {
         type_: ValuesExecutor(executor, owner, work_dir) for type_, executor in process.executors.items()
     }
-    process.supported_task_fields += [RETURNS, PARAM_FILES]
+    process.supported_task_fields += [RETURNS, PARAM_FILES, LARGE_PARAMS]

@@ -20,12 +20,13 @@ from common.features.stage5.run_warnings import (
     LEFT_OUT,
     SUBTASK_FAILED,
     Warnings,
+    missed_machines_error,
     task_warnings,
     without_advice,
 )
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, OF_PROJECT, project_of_name
 from common.features.stage5.teams.stored_run import StoredRun
-from common.features.workflows.dependencies import workflow_status
+from common.features.workflows.dependencies import failed_only_for_machines, workflow_status
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import failed_steps
 from common.features.workflows.store import StoredWorkflow
@@ -508,7 +509,10 @@ class NotificationRules:
             else []
         )
         warnings = stored.warnings(tasks)
-        data = {"workflowId": workflow_id, "status": status, "error": _error_of_workflow(failed, warnings)}
+        error = _error_of_workflow(failed, warnings)
+        if failed_only_for_machines(tasks):
+            error = missed_machines_error(stored.warnings_json)
+        data = {"workflowId": workflow_id, "status": status, "error": error}
         marks = [FailureCounter(self._store.keys.workflow(workflow_id), NOTICED, ended)]
         if status is not Status.SUCCESS:
             warnings = ()

@@ -12,6 +12,7 @@ from common.domain.tracing import acting_as
 from common.features.admission.admit import admit_retry
 from common.features.admission.work import Way
 from common.features.schedules.runs import BACKFILL, PendingRun
+from common.features.stage5.run_warnings import missed_machines_error
 from common.features.workflows.admission import admit_run
 from common.features.workflows.operations import tasks_to_retry
 from common.store.tasks import TaskStore
@@ -43,9 +44,17 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
             return _start_new_run(store, item, ticket, by)
         task_ids = retried_ids(store, item)
         if not task_ids:
+            _check_machines(store, item)
             return Answer.NOT_FOUND
         admit_retry(store, task_ids)
         return store.retry_together(task_ids, by, bound=store.pending_bound, repair=ticket)[0]
+
+
+def _check_machines(store: TaskStore, item: Item) -> None:
+    """Raise InvalidJob if its run has left out a machine, which a retry would not reach."""
+    (stored,) = store.workflows([RunRef.parse(item.run).id]) if item.run else [None]
+    if stored and (why := missed_machines_error(stored.warnings_json)):
+        raise InvalidJob(why)
 
 
 def retried_ids(store: TaskStore, item: Item) -> list[str]:

@@ -226,7 +226,7 @@ ARTIFACT_CALLS: tuple[Call[Any, Any], ...] = (
 
 
 def not_kept(found: FileList) -> str:
-    """Return the warning about the files that were skipped; '' if there are none."""
+    """Return the message about the files that were skipped; '' if there are none."""
     if not found.skipped:
         return ""
     first, more = found.skipped[0], len(found.skipped) - 1 + found.more_skipped

@@ -259,6 +259,8 @@ class ReportedProgress(Model):
     text: str = Field(default="", max_length=LONGEST, pattern=r"^[^\n\x00]*$")
     seconds_left: int | None = Field(default=None, ge=0, le=MAX_SECONDS_LEFT)
     flaw: str = Field(default="", max_length=64)
+    has_artifacts: bool | None = None
+    started_over: bool = False
 
 
 class Chunk(AttemptId, Log):

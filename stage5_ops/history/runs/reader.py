@@ -247,5 +247,8 @@ def decode_found(found: Mapping[str, Any]) -> Run:
     ref = RunRef.parse(found["run"])
     if ref.kind == "task":
         return decode_run(ref, Status(found["tasks"][0][0]), found)
-    tasks = [WorkflowTaskState("", Status(status), begun, how) for status, how, begun in found["tasks"]]
+    tasks = [
+        WorkflowTaskState("", Status(status), begun, how, lacks_machine=lacks)
+        for status, how, begun, lacks in found["tasks"]
+    ]
     return decode_run(ref, workflow_status(tasks), found)

@@ -27,7 +27,6 @@ from common.features.stage5.run_warnings import (
     OTHER_MACHINE,
     OUTPUT_LOST,
     OVERLAP,
-    PARTIAL_ARTIFACTS,
     REPEATS,
     RESTARTED,
     RESTORED,
@@ -35,7 +34,6 @@ from common.features.stage5.run_warnings import (
     Warnings,
     not_scheduled,
     output_lost,
-    partial_artifacts,
     restored,
 )
 from common.features.workflows.answers import StepDocument, WorkflowDocument
@@ -114,7 +112,6 @@ _WARNINGS = {
     ARGS_DROPPED: dropped_arguments_warning(),
     GUEST: phrase("runner.guest", "it ran on a borrowed agent"),
     OUTPUT_LOST: output_lost(),
-    PARTIAL_ARTIFACTS: partial_artifacts(),
     RESTARTED: phrase("runner.restarted", "a command was started again after its agent was lost or stopped"),
 }
 

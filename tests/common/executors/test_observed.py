@@ -1,4 +1,4 @@
-"""Warnings from what happened: programs that were killed, and arguments that were dropped."""
+"""Killed programs fail a task, and dropped arguments give it a warning."""
 
 from pathlib import Path
 
@@ -30,6 +30,12 @@ def warnings_of(attempt: Attempt) -> dict[str, str]:
     return {warning.kind: warning.message for warning in result.warnings}
 
 
+def error_of(attempt: Attempt) -> str:
+    result = attempt.result()
+    assert (result.status, result.exit_code, result.charged) == (Status.FAILED, 0, False)
+    return result.error
+
+
 @with_each_group_kind
 @pytest.mark.parametrize(
     "content",
@@ -41,15 +47,15 @@ def warnings_of(attempt: Attempt) -> dict[str, str]:
     ],
 )
 def test_a_killed_program_is_named_however_it_was_started(start: Start, folder: str, content: Content) -> None:
-    message = warnings_of(start(content, cwd=folder))["background-killed"]
+    message = error_of(start(content, cwd=folder))
     assert "were killed: slow. " in message
     assert "# dts: ignore[background]" in message
     assert ("write `content` as a script" in message) == isinstance(content, list)
 
 
-def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None:
+def test_a_python_script_fails_too(start: Start, folder: str) -> None:
     attempt = start("import os; os.system('./starter')", python=True, cwd=folder)
-    assert "were killed: slow. " in warnings_of(attempt)["background-killed"]
+    assert "were killed: slow. " in error_of(attempt)
 
 
 @with_each_group_kind
@@ -62,10 +68,11 @@ def test_a_python_script_gets_the_warning_too(start: Start, folder: str) -> None
         "ln -s /bin/sh ssh-agent; ./ssh-agent -c 'sleep 600; :' >/dev/null 2>&1 &",
     ],
 )
-def test_helpers_and_programs_that_are_ending_get_no_warning(start: Start, folder: str, content: str) -> None:
+def test_helpers_and_programs_that_are_ending_fail_no_task(start: Start, folder: str, content: str) -> None:
     assert not warnings_of(start(content, cwd=folder, settings={"linger": 600}))
 
 
+@with_each_group_kind
 @pytest.mark.parametrize(
     "content",
     [
@@ -73,7 +80,9 @@ def test_helpers_and_programs_that_are_ending_get_no_warning(start: Start, folde
         "./starter\n# dts: ignore[background]",
     ],
 )
-def test_programs_that_are_meant_to_be_killed_get_no_warning(start: Start, folder: str, content: str) -> None:
+def test_a_cancelled_timer_and_programs_that_are_meant_to_be_killed_fail_no_task(
+    start: Start, folder: str, content: str
+) -> None:
     assert not warnings_of(start(content, cwd=folder))
 
 

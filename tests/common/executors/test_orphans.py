@@ -39,7 +39,7 @@ def test_background_processes_with_the_output_open_are_killed_after_a_short_time
         settings={"linger": 1.0},
     )
     result = attempt.result()
-    assert result.status is Status.SUCCESS
+    assert result.status is Status.FAILED
     assert attempt.log == "first\nlate\n"
     assert not alive(pid_in(tmp_path / "pid"))
 
@@ -47,7 +47,7 @@ def test_background_processes_with_the_output_open_are_killed_after_a_short_time
 def test_silent_background_processes_end_with_the_task(start: Start, tmp_path: Path) -> None:
     attempt = start(f"sleep 60 > /dev/null 2>&1 & echo $! > {tmp_path}/pid")
     result = attempt.result()
-    assert (result.status, result.background_ended) == (Status.SUCCESS, 1)
+    assert (result.status, result.background_ended) == (Status.FAILED, 1)
     assert not alive(pid_in(tmp_path / "pid"))
 
 
@@ -74,7 +74,7 @@ def test_a_process_that_left_the_group_is_found_after_a_kill(start: Start, tmp_p
 def test_a_process_that_left_the_group_with_the_output_open_is_found(start: Start, tmp_path: Path) -> None:
     script = f"setsid sh -c 'echo $$ > {tmp_path}/pid; sleep 60' & until [ -s {tmp_path}/pid ]; do sleep 0.01; done"
     attempt = start(script, settings={"linger": 0.3})
-    assert attempt.result().status is Status.SUCCESS
+    assert attempt.result().status is Status.FAILED
     assert not alive(pid_in(tmp_path / "pid"))
 
 

@@ -8,7 +8,6 @@ import pytest
 from common.domain.errors import Unavailable
 from common.domain.needed import NeededResult
 from common.domain.output import TaskOutput, as_text
-from common.domain.responses import LogPage
 from common.domain.result import Reason, Result, success
 from common.domain.status import Status
 from common.domain.task import Task
@@ -18,6 +17,7 @@ from common.executors.shell import ShellExecutor
 from common.features.outputs.needed import PAGE, NeededResults
 from stage1_mvp.agent.runner import execute
 from stage1_mvp.agent.running_tasks import CancelToken
+from stage5_ops.base.agent_api.conversion import gap_filler
 from tests.common.workflows.conftest import WorkflowHarness
 from tests.support.task_driver import AGENT, BOOT
 
@@ -59,72 +59,72 @@ def test_the_value_of_a_function_is_a_file_of_json(flow: WorkflowHarness, tmp_pa
     assert run(flow, tmp_path)[1] == 'SUCCESS\n0\n{"rows":7}\n'
 
 
-def test_an_output_that_was_cut_at_its_limit_is_marked_for_the_task_and_its_reader(
-    flow: WorkflowHarness, tmp_path: Path
-) -> None:
-    start(flow, "cd $TASK_NEEDS/a; cat truncated; grep -c 'cut by dts' output", outputLimit=65_536)
+def after_cut_output(
+    flow: WorkflowHarness, work_dir: Path, command: str, *, is_call: bool = False
+) -> tuple[Result, str]:
+    start(flow, command, outputLimit=65_536)
+    if is_call:
+        flow.redis.hset("task:nightly.a", "http", '{"url": "https://example.com"}')
     stored = TaskOutput(65_536)
     stored.write(LINES.encode())
     flow.ends("a", output=stored.finish()[1])
-    result, output = run(flow, tmp_path)
-    missing = f"{len(LINES) - 65_536:,} bytes were cut from its middle; raise its outputLimit"
-    assert output == f"{missing}\n1\n"
-    assert (result.status, result.error) == (Status.SUCCESS, f"warning: $TASK_NEEDS/a/output is incomplete: {missing}")
+    return run(flow, work_dir)
 
 
-def test_a_cut_answer_of_a_url_warns_although_the_command_does_not_name_it(
+@pytest.mark.parametrize(
+    "command",
+    [
+        "wc -l < $TASK_NEEDS/a/output",
+        'echo "$(wc -l < $TASK_NEEDS/a/output) lines"',
+        "#!/bin/sh\ncat $TASK_NEEDS/*/output | wc -l",
+        "cd $TASK_NEEDS/a; if [ -s output ]; then cat output; fi",
+    ],
+)
+def test_a_step_that_reads_a_cut_output_fails_however_it_treats_the_error(
+    flow: WorkflowHarness, tmp_path: Path, command: str
+) -> None:
+    result, output = after_cut_output(flow, tmp_path, command)
+    assert (result.status, result.charged, "line 99999" in output) == (Status.FAILED, False, False)
+    assert f"$TASK_NEEDS/a/output is incomplete: {len(LINES) - 65_536:,} of its {len(LINES):,} bytes" in result.error
+    assert "Give that task `outputLimit: 2MiB` or more" in result.error
+
+
+@pytest.mark.parametrize("is_call", [False, True])
+def test_a_step_that_reads_only_the_log_of_a_cut_output_succeeds(
+    flow: WorkflowHarness, tmp_path: Path, is_call: bool
+) -> None:
+    command = "cd $TASK_NEEDS/a; ls -l > /dev/null; test -s truncated; grep -c 'cut by dts' log  # not a/output"
+    result, output = after_cut_output(flow, tmp_path, command, is_call=is_call)
+    assert (result.status, result.error, result.warnings, output) == (Status.SUCCESS, "", (), "1\n")
+
+
+def test_a_step_that_fails_without_reading_a_cut_output_keeps_its_retries(
     flow: WorkflowHarness, tmp_path: Path
 ) -> None:
-    start(flow, "true", outputLimit=65_536)
-    flow.redis.hset("task:nightly.a", "http", '{"url": "https://example.com"}')
-    stored = TaskOutput(65_536)
-    stored.write(LINES.encode())
-    flow.ends("a", output=stored.finish()[1])
-    (warning,) = run(flow, tmp_path)[0].warnings
-    assert warning.kind == "incomplete-input"
-    assert f"of the answer's {len(LINES):,} bytes were cut" in warning.message
-    assert warning.message.endswith("Give that call `outputLimit: 2MiB` or more")
+    result, _ = after_cut_output(flow, tmp_path, "exit 3")
+    assert (result.error, result.charged) == ("exit code 3", True)
 
 
-def warnings_after_cut_calls(directory: Path, names: str, command: str = "", value: str = "") -> list[str]:
-    """Return the run's warnings for a command that needs one cut call for each letter."""
-    page = LogPage("", 0, 3, b"cut", complete=True, lost=5000)
-    calls = [NeededResult(name, Status.SUCCESS, 0, value, lambda _: page, is_http_call=True) for name in names]
-    found = needs.NeedsWriter(directory, CancelToken(), command).write(lambda: calls)
-    return [warning.message for warning in needs.with_input_warnings(success(), found).warnings]
-
-
-def test_one_warning_names_both_cut_answers(tmp_path: Path) -> None:
-    (warning,) = warnings_after_cut_calls(tmp_path, "ab")
-    assert "$TASK_NEEDS/a/output is incomplete" in warning
-    assert "$TASK_NEEDS/b/output is incomplete" in warning
-
-
-def test_a_cut_answer_with_a_whole_value_warns_only_a_command_that_names_the_output(tmp_path: Path) -> None:
-    assert not warnings_after_cut_calls(tmp_path, "a", "echo $PARAM_V", '"whole"')
-    assert warnings_after_cut_calls(tmp_path, "b", "cat $TASK_NEEDS/b/output", '"whole"')
-
-
-def test_an_output_whose_end_never_arrives_is_marked(
+def test_an_output_whose_end_never_arrives_fails_its_reader(
     flow: WorkflowHarness, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(needs, "LATE_OUTPUT_TIMEOUT", 0.1)
-    start(flow, "cat $TASK_NEEDS/a/output")
+    start(flow, "cd $TASK_NEEDS/a; cat log; cat output 2>/dev/null || true")
     flow.ends("a", output="one\ntw")
     task = take_b(flow)
     flow.redis.hset("task:nightly.a", "logBytes", "8")
     result, output = run(flow, tmp_path, task)
     assert output == "one\ntw\n... the end of this output did not reach dts ...\n"
-    assert "its end did not reach dts" in result.error
-    assert [warning.kind for warning in result.warnings] == ["incomplete-input"]
+    assert (result.status, result.error) == (
+        Status.FAILED,
+        "$TASK_NEEDS/a/output is incomplete: its end did not reach dts",
+    )
 
 
-def test_a_step_that_does_not_read_a_cut_output_gives_its_run_no_warning(flow: WorkflowHarness, tmp_path: Path) -> None:
-    start(flow, "cat $TASK_NEEDS/a/status", outputLimit=65_536)
-    stored = TaskOutput(65_536)
-    stored.write(LINES.encode())
-    flow.ends("a", output=stored.finish()[1])
-    assert not run(flow, tmp_path)[0].warnings
+def test_an_output_with_a_filled_gap_fails_its_reader(flow: WorkflowHarness, tmp_path: Path) -> None:
+    start(flow, "wc -l < $TASK_NEEDS/a/output")
+    flow.ends("a", output="x" * (PAGE - 20) + gap_filler(5000) + "last\n")
+    assert run(flow, tmp_path)[0].error.endswith("output is incomplete: a part of it did not reach dts")
 
 
 def test_a_shortened_output_has_whole_lines_after_a_mark(flow: WorkflowHarness) -> None:

@@ -1,5 +1,6 @@
 """Progress with a real server and real agents."""
 
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,16 +11,16 @@ from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 
-COUNTS = 'last=$(cut -d/ -f1 "$TASK_PROGRESS"); echo "$((last + 1))/4 <b>" > "$TASK_PROGRESS"; test "$last" = 1'
+COUNTS = 'last=$(cut -d/ -f1 "$TASK_PROGRESS" || true); echo "$((last + 1))/4 <b>" > "$TASK_PROGRESS"; test "$last" = 1'
 
 
 def test_a_silent_task_shows_its_progress_and_goes_on_after_its_machine_is_lost(own_site: Site) -> None:
     example = (ROOT / "docs/progress.md").read_text().split("```sh\n")[1].split("```")[0]
-    work = "if [ $DTS_AGENT = second ]; then echo $order | tee -a $TASK_ARTIFACTS/rows; "
+    work = "if [ $DTS_AGENT = second ]; then echo $order; "
     work += "elif [ $order = 31 ]; then sleep 600; fi"
     first = own_site.join("first")
     with own_site.client() as client:
-        task = client.submit(example.replace('import-order "$order"', work))
+        task = client.submit(example.replace('import-order "$order"', work) + "seq 200 > $TASK_ARTIFACTS/rows")
         until(lambda: str(client.task(task).progress) == "30/200 orders", within=60)
         assert "progress\t30/200 orders\n" in own_site.dts("get", task.task_id).stdout
         first.kill()
@@ -27,24 +28,49 @@ def test_a_silent_task_shows_its_progress_and_goes_on_after_its_machine_is_lost(
         own_site.join("second")
         assert str(client.wait(task, 60).progress) == "200/200 orders"
         assert client.log(task).split() == [str(order) for order in range(31, 201)]
-        assert [warning.kind for warning in client.task(task).warnings] == ["restarted", "partial-artifacts"]
+        assert [warning.kind for warning in client.task(task).warnings] == ["restarted"]
+        assert client.task(task).status == "SUCCESS"
+
+
+def test_a_task_fails_if_it_goes_on_without_the_artifacts_of_a_lost_machine(own_site: Site) -> None:
+    first = own_site.join("first")
+    half = 'test -e "$TASK_PROGRESS" || { seq 30 > $TASK_ARTIFACTS/rows; echo 30/60 > "$TASK_PROGRESS"; sleep 600; }'
+    with own_site.client() as client:
+        task = client.submit(half)
+        until(lambda: str(client.task(task).progress) == "30/60", within=60)
+        first.kill()
+        own_site.end_lease(first)
+        own_site.join("second")
+        ended = client.wait(task, 60)
+    assert (ended.status, "without the files" in ended.result.error) == ("FAILED", True)
+
+
+SHOWS_A_BAR = 'echo row > $TASK_ARTIFACTS/rows; echo 1/1 > "$TASK_PROGRESS"; test $TASK_ATTEMPT != 1'
 
 
 @pytest.mark.parametrize(
-    ("content", "kinds"),
+    ("content", "status"),
     [
-        (f"echo row >> $TASK_ARTIFACTS/rows; {COUNTS}", ["partial-artifacts"]),
-        (f"test -e $TASK_PROGRESS || echo row > $TASK_ARTIFACTS/rows; {COUNTS}", ["partial-artifacts"]),
-        (f"{COUNTS} && echo all > $TASK_ARTIFACTS/rows", []),
-        ("echo all > $TASK_ARTIFACTS/rows; test $TASK_ATTEMPT != 1", []),
+        (f"echo row >> $TASK_ARTIFACTS/rows; {COUNTS}", "FAILED"),
+        (f"test -e $TASK_PROGRESS || echo row > $TASK_ARTIFACTS/rows; {COUNTS}", "FAILED"),
+        (f"{COUNTS} && echo all > $TASK_ARTIFACTS/rows", "SUCCESS"),
+        ("echo all > $TASK_ARTIFACTS/rows; test $TASK_ATTEMPT != 1", "SUCCESS"),
+        (SHOWS_A_BAR, "SUCCESS"),
     ],
 )
-def test_a_run_warns_if_a_step_resumes_without_its_artifacts(site: Site, content: str, kinds: list[str]) -> None:
+def test_a_step_fails_if_it_resumes_without_its_artifacts(
+    site: Site, tmp_path: Path, content: str, status: str
+) -> None:
+    ledger = tmp_path / "ledger"
+    tasks = {
+        "a": {"content": f"echo a >> {ledger}; {content}", "retries": 3, "retryDelay": 0},
+        "b": {"content": f"echo b >> {ledger}", "needs": "a"},
+    }
     with site.client() as client:
-        client.put_job("rows", workflow={"tasks": {"a": {"content": content, "retries": 1, "retryDelay": 0}}})
+        client.put_job("rows", workflow={"tasks": tasks})
         run = client.wait_for_workflow(client.run_job("rows").run_id, 60)
-    assert run["status"] == "SUCCESS"
-    assert [warning["kind"] for warning in run.get("warnings", ())] == kinds
+    assert (run["status"], run.get("warnings", [])) == (status, [])
+    assert ledger.read_text().split() == (["a", "a", "b"] if status == "SUCCESS" else ["a", "a"])
 
 
 @pytest.mark.needs("root", "bwrap", "user namespaces")

@@ -20,7 +20,8 @@ local function store(task, attempt, json)
     return
   end
   local estimate = update.left > 0 and string.format(',"secondsLeft":%d', update.left) or ''
-  local info = string.format('{"attempt":%s,"number":%d,"at":"%s"%s}', attempt, update.number, Time.stamp, estimate)
+  local info = string.format('{"attempt":%s,"number":%d,"at":"%s"%s%s}', attempt, update.number, Time.stamp, estimate,
+    Hooks.reported.progress(update, last, attempt))
   redis.call('HSET', task, 'progress', update.text, 'progressInfo', info, 'usesProgress', '1')
 end
 

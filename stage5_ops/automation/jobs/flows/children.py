@@ -13,7 +13,8 @@ from common.domain.status import Answer, Status
 from common.domain.tracing import acting_as
 from common.features.stage5.flows.references import Reference, reference_in
 from common.features.stage5.flows.steps import StepPlan
-from common.features.workflows.dependencies import workflow_status
+from common.features.stage5.run_warnings import missed_machines_error
+from common.features.workflows.dependencies import failed_only_for_machines, workflow_status
 from common.features.workflows.operations import retry_failed
 from common.features.workflows.store import StoredWorkflow
 from common.process.failpoints import failpoint
@@ -72,6 +73,8 @@ class ChildRuns:
             return _waiting(child_id)
         if status is Status.CANCELLED:
             return End(status)
+        if failed_only_for_machines(tasks):
+            return End(status, missed_machines_error(child.warnings_json))
         if status is Status.FAILED:
             failed = listed([task.name for task in tasks if task.fails_run])
             show = RunRef("workflow", child_id).show_command
@@ -87,13 +90,15 @@ class ChildRuns:
 
     def _again(self, step: Step, child: StoredWorkflow) -> Wait:
         """After a retry of the step, go on with its child run, unless that had other values or was undone."""
-        status = workflow_status(self._store.members(child.only_steps()))
+        tasks = self._store.members(child.only_steps())
+        status = workflow_status(tasks)
         if step.stored.child_succeeded == child.workflow_id or child.job_request != _digest(step):
             return self._start(step) if status.final else _waiting(child.workflow_id)
         if status not in (Status.FAILED, Status.CANCELLED):
             # Another task-manager has retried it, or the step had failed for a reason of its own.
             return Wait(fields={StoredTask.child_round.name: str(step.round)}, again=True)
-        if is_undone(self._store, child):
+        # A child run can't get another machine.
+        if failed_only_for_machines(tasks) or is_undone(self._store, child):
             return self._start(step)
         # Nobody has named the child run, so no admin vouches for an old revision of its job.
         try:

@@ -8,6 +8,7 @@ from common.domain.result import LARGEST_RETURN
 from common.domain.task_limits import CALL
 from common.features.stage5.fields import PARAM_FILES
 from common.features.stage5.flows.references import BadValue
+from common.features.stage5.jobs.parameter_names import variable_of
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.upgrades.versions import ENCODED, HTTP
 from common.store.tasks import TaskStore
@@ -60,7 +61,7 @@ def _for_command(fields: Mapping[str, str], values: Mapping[str, Any], kwargs: d
     """Put the values into `env` if they fit. The agent writes a file for each one that stays in `kwargs`."""
     env, room = json.loads(fields.get("env") or "{}"), ALL_VARIABLES
     for name, value in values.items():
-        variable, text = f"PARAM_{name.upper()}", as_text(value)
+        variable, text = variable_of(name), as_text(value)
         size = len(text.encode())
         if size > min(room, LARGEST_VARIABLE) or "\0" in text:
             env.pop(variable, None)
@@ -72,7 +73,8 @@ def _for_command(fields: Mapping[str, str], values: Mapping[str, Any], kwargs: d
             del kwargs[name]
     changes = {"env": compact_json(env)}
     if kwargs:
-        changes |= {"kwargs": compact_json(kwargs), PARAM_FILES: compact_json(dict.fromkeys(kwargs)), "stage5": "1"}
+        is_large = {name: variable_of(name) not in env for name in kwargs}
+        changes |= {"kwargs": compact_json(kwargs), PARAM_FILES: compact_json(is_large), "stage5": "1"}
     elif fields.get("kwargs"):
         changes |= {"kwargs": "{}", PARAM_FILES: ""}
     return changes

@@ -2,6 +2,7 @@
 -- Python builds most messages from the `kind` and values of a line, and ignores its `message`. Don't change that member:
 -- lines are compared as text, so a stored warning would be added a second time.
 local Archive = require 'stage5_ops.history.archive.scripts.archive'
+local MissedMachines = require 'stage5_ops.base.store.scripts.missed_machines'
 
 -- Marks the job of a task or workflow. From then on, its successes leave notes, which end a streak of warnings or failures.
 local function mark_job_of(run)
@@ -123,30 +124,6 @@ local function on_restart(task, agent)
   add_warnings(task, '{"kind":"restarted","agent":' .. cjson.encode(agent) .. '}\n')
 end
 
-local PARTIAL_ARTIFACTS = '{"kind":"partial-artifacts","message":"it resumed without its earlier artifacts"}\n'
-
--- Called when a later attempt starts. It gets the progress of an earlier attempt, but not its artifacts.
-local function on_later_attempt(task)
-  local info, lost = hmget(task.key, 'progressInfo', 'lost')
-  local earlier = decoded(info).attempt
-  if not earlier or earlier == tonumber(task.attempt) then
-    return
-  end
-  if hmget(task.key, string.format('artifacts:%d', earlier)) then
-    add_warnings(task.key, PARTIAL_ARTIFACTS)
-  elseif lost and lost ~= '0' then
-    -- A lost attempt reports no artifacts, so only this attempt can show whether the task writes any.
-    redis.call('HSET', task.key, 'resumedAfterLoss', task.attempt)
-  end
-end
-
--- Called when an attempt has left artifacts.
-local function on_artifacts(task)
-  if hmget(task.key, 'resumedAfterLoss') == task.attempt then
-    add_warnings(task.key, PARTIAL_ARTIFACTS)
-  end
-end
-
 -- Keeps the warnings of a task that is being deleted, for `remember`. `first`: no task of its run came before it.
 local function remember_warnings(owner, task, first)
   local status, own, workflow = hmget(task, 'status', 'warnings', 'workflow')
@@ -157,12 +134,15 @@ local function remember_warnings(owner, task, first)
   if lines then
     redis.call('HSETNX', owner, 'purgedWarnings', lines)
   end
+  local name = workflow and string.sub(task, #space + #'task:' + #workflow + 2)
+  if name and status == 'SUCCESS' and MissedMachines.lacks_machine(lines)(name) then
+    redis.call('HSET', owner, 'purgedStatus', 'FAILED')
+  end
 end
 
 return {
   mark_job_of = mark_job_of, add_warnings = add_warnings, warn_of_step = warn_of_step, withdraw = withdraw,
   withdraw_step_warning = withdraw_step_warning, withdraw_left_out = withdraw_left_out,
   warn_of_stale_values = warn_of_stale_values, as_inner_warning = as_inner_warning, was_interrupted = was_interrupted,
-  on_restart = on_restart, on_later_attempt = on_later_attempt, on_artifacts = on_artifacts,
-  remember_warnings = remember_warnings,
+  on_restart = on_restart, remember_warnings = remember_warnings,
 }

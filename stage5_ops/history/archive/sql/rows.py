@@ -8,9 +8,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from common.domain.errors import CorruptTask
+from common.domain.ids import task_id_of
 from common.domain.query import function_of
 from common.domain.status import Status
 from common.features.stage5.manual_waits import ManualWait, seconds_waited
+from common.features.stage5.run_warnings import steps_without_machines
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.text.timestamps import to_ms_or_zero
 from stage5_ops.base.runs import RunRef
@@ -127,8 +129,13 @@ def workflow_run(workflow: ArchivedWorkflow, members: Sequence[ArchivedTask], co
     run["project"] = workflow.stored.project_text[:MAX_INDEXED]
     if count < len(workflow.stored.names) or not members:
         return run | _times(members) | {"finished_ms": None}
+    incomplete = {
+        task_id_of(workflow.workflow_id, step) for step in steps_without_machines(workflow.stored.warnings_json)
+    }
     states = [
-        WorkflowTaskState("", Status(task.status), 1, task.stored.cause)
+        WorkflowTaskState(
+            "", Status(task.status), 1, task.stored.cause, lacks_machine=task.task_id.rpartition(".")[0] in incomplete
+        )
         for task in members
         if task.status in Status.__members__
     ]

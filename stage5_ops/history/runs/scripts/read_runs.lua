@@ -69,7 +69,7 @@ local function of_job(id)
     local name, status, finished = hmget(job, 'purgedRun', 'purgedStatus', 'purgedFinishedAt')
     -- A retry can have brought that run back from the archive.
     if name and Status.index[status] and not listed[name] and Shared.among(projects, hmget(job, 'purgedProject')) then
-      found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true } },
+      found[#found + 1] = { run = name, deleted = true, finishedAt = finished, tasks = { { status, '', true, false } },
         warnings = hmget(job, 'purgedWarnings') or nil }
     end
   end

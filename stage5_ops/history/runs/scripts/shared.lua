@@ -1,9 +1,10 @@
 -- Reads a run, the state of a job's schedule, and whether the caller may see a run.
+local MissedMachines = require 'stage5_ops.base.store.scripts.missed_machines'
 local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local Status = require 'lib.status'
 local Workflows = require 'lib.workflows'
 
-local function add_task(run, key, seen, member)
+local function add_task(run, key, seen, member, lacks_machine)
   local status, attempt, cause, started, finished, reason, code, warnings, approval = hmget(key,
     'status', 'attempt', 'cause', 'startedAt', 'finishedAt', 'reason', 'exitCode', 'warnings', 'approval')
   if not (status and Status.index[status]) then
@@ -26,10 +27,10 @@ local function add_task(run, key, seen, member)
     cause = nil
   end
   local how, begun = string.match(cause or '', '^%a*'), attempt ~= '0' or (started or '') ~= ''
-  local state = status .. how .. tostring(begun)
+  local state = status .. how .. tostring(begun) .. tostring(lacks_machine)
   if not seen[state] then
     seen[state] = true
-    run.tasks[#run.tasks + 1] = { status, how, begun }
+    run.tasks[#run.tasks + 1] = { status, how, begun, lacks_machine or false }
   end
   if started and started ~= '' and (not run.startedAt or started < run.startedAt) then
     run.startedAt = started
@@ -51,9 +52,10 @@ local function read_run(name, detail)
     hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy', 'rerunOf')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
+    local lacks_machine = MissedMachines.lacks_machine(warnings)
     -- A step represents its items, except for their warnings.
     for member in string.gmatch(warned and hmget(key, 'tasks') or Workflows.step_names(key), '%S+') do
-      add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member)
+      add_task(run, space .. 'task:' .. workflow .. '.' .. member, seen, member, lacks_machine(member))
     end
   else
     add_task(run, key, seen)

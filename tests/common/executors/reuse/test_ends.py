@@ -133,12 +133,10 @@ def test_a_call_that_catches_sigterm_can_clean_up_and_stays_cancelled(caller: Ca
 )
 def test_a_process_that_a_call_leaves_behind_ends_before_the_call(caller: Caller, code: str) -> None:
     worker = caller.worker()
-    result, _ = caller.call(code)
-    assert (result.status, result.background_ended, proved(caller)) == (Status.SUCCESS, 1, True)
-    assert (gone(result.returned), gone(worker)) == (True, True)
-    task = caller.store.get(caller.last)
-    assert task
-    assert [warning.kind for warning in task.warnings] == ["background-killed"]
+    result, output = caller.call(f"{code}; print(value)")
+    assert (result.status, result.background_ended, proved(caller)) == (Status.FAILED, 1, True)
+    assert (gone(int(output)), gone(worker)) == (True, True)
+    assert "were killed: sleep. " in result.error
 
 
 @pytest.mark.long
@@ -146,7 +144,7 @@ def test_the_end_of_a_call_is_proved_while_its_worker_lives_on(caller: Caller) -
     result, _ = caller.call(PID)
     assert proved(caller)
     # Without control groups, the end of this one makes the agent look for processes without a task.
-    assert caller.ran(content="setsid env -i sleep 600 &").status is Status.SUCCESS
+    assert caller.ran(content="setsid env -i sleep 600 &  # dts: ignore[background]").status is Status.SUCCESS
     assert caller.worker() == result.returned
 
 

@@ -48,7 +48,7 @@ class Machine(Joined):
 
     def files(self, task: Task) -> dict[str, bytes]:
         folder = self.folder(task)
-        return {str(file.relative_to(folder)): file.read_bytes() for file in folder.glob("*/*")}
+        return {str(file.relative_to(folder)): file.read_bytes() for file in folder.glob("*/*") if file.exists()}
 
 
 @pytest.fixture

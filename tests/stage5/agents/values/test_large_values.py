@@ -12,7 +12,7 @@ from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unavailable
 from common.domain.result import success
 from common.features.outputs.needed import NeededResults
-from common.features.stage5.fields import PARAM_FILES
+from common.features.stage5.fields import LARGE_PARAMS, PARAM_FILES
 from common.features.upgrades.agents import fields_lacking, fields_used
 from common.features.upgrades.versions import FIELDS, RETURNS
 from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
@@ -107,7 +107,8 @@ def test_a_command_with_files_waits_for_an_agent_that_writes_them(redis: Redis) 
         brief = decode_for_placement("a", [str(value or "") for value in redis.hmget("task:a", PLACEMENT_FIELDS)])
         return fields_used(brief.spec) & fields_lacking({"fields": ",".join(FIELDS)})
 
-    assert lacking(x=[1]) == lacking(x="a\0") == lacking(x=LARGE) == {RETURNS, PARAM_FILES}
+    assert lacking(x=[1]) == {RETURNS, PARAM_FILES}
+    assert lacking(x="a\0") == lacking(x=LARGE) == {RETURNS, PARAM_FILES, LARGE_PARAMS}
     assert (rig.task("a").spec.env, rig.task("a").spec.kwargs) == ({}, {"x": LARGE})
     assert lacking(x=True) == {RETURNS}
     assert (rig.task("a").spec.env, rig.task("a").spec.kwargs) == ({"PARAM_X": "true"}, {})

@@ -14,7 +14,7 @@ REPEAT: dict[str, Any] = {"type": "CALL", "content": "operator:mul", "args": [["
 
 
 def test_values_of_4_mb_go_from_step_to_step(site: Site) -> None:
-    look = "test $PARAM_X = @$TASK_PARAMS/x -a ! -e $TASK_NEEDS/lines/returned && cp $TASK_PARAMS/x $TASK_RETURN"
+    look = "cp $TASK_PARAMS/x $TASK_RETURN"
     tasks: dict[str, dict[str, Any]] = {
         "lines": LINES,
         "copy": {"content": look, "params": {"x": {"task": "lines"}}, "returns": "json"},

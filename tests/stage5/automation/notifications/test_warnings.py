@@ -40,6 +40,7 @@ OPS, TEAM = "https://example.com/ops", "https://example.com/team"
 DROPPED = success().warn(ARTIFACT_DROPPED, "<dump>.sql was not kept")
 LEFT_OUT = "deploy did not run on web2, because that agent was not connected"
 ADVISED = LEFT_OUT + ". When it is back, run `dts retry {} --machine web2`"
+MAY_MISS = {"onEach": True, "allowFailure": True}
 IDS = IdGenerator(SystemClock())
 
 
@@ -166,6 +167,14 @@ def test_the_receiver_of_a_step_learns_of_the_machine_that_it_left_out(company: 
     assert company.body["data"]["warnings"] == [{"kind": "agent-left-out", "message": ADVISED.format(run)}]
 
 
+def test_the_message_of_a_failure_names_the_machine_that_was_left_out(company: Company) -> None:
+    company.switched_off("web2")
+    run = company.start(company.put("release", workflow=steps(deploy={"onEach": True}) | {"notify": OPS}))
+    company.work()
+    assert company.sent() == [("workflow.failed", OPS)]
+    assert company.body["data"]["error"] == ADVISED.format(run)
+
+
 def test_a_rejected_workflow_is_reported_once(company: Company) -> None:
     receivers = [{"url": OPS, "on": ["failed"]}, {"url": TEAM, "on": ["approval"]}]
     run = company.start(company.put("release", workflow=steps(a={}, b={}) | {"notify": receivers}, approval={}))
@@ -176,11 +185,11 @@ def test_a_rejected_workflow_is_reported_once(company: Company) -> None:
     assert {"job: release", "rejected by: api-1/bob", "comment: not on a Friday"} < set(message_lines(company.body))
 
 
-def test_a_warning_reaches_the_server_without_secrets() -> None:
+def test_an_older_agents_warning_of_incomplete_work_becomes_a_failure_without_secrets() -> None:
     attempt = Attempt("a", 1, "web1", "boot-12345")
     end = FinishedAttempt(attempt, ResultMasker(["<dump>"]).result(DROPPED), LogChunk(attempt, 0, ""))
-    (warning,) = end_from_wire(end_to_wire(decode_finished(encode_finished(end))), "web1").result.warnings
-    assert (warning.kind, warning.message) == (ARTIFACT_DROPPED, "***.sql was not kept")
+    result = end_from_wire(end_to_wire(decode_finished(encode_finished(end))), "web1").result
+    assert (result.status, result.error, result.retryable) == ("FAILED", "***.sql was not kept", False)
 
 
 def test_a_stored_error_of_a_shell_opens_and_shows_no_output_to_receivers(company: Company) -> None:
@@ -202,7 +211,7 @@ def scheduled_run(company: Company, result: Result, **job: Any) -> str:
 
 
 def test_all_pages_show_it_and_runners_see_no_names(company: Company, tmp_path: Path) -> None:
-    run, team = scheduled_run(company, DROPPED, workflow=steps(deploy={"onEach": True})), Team(company, tmp_path)
+    run, team = scheduled_run(company, DROPPED, workflow=steps(deploy=MAY_MISS)), Team(company, tmp_path)
     with closing(team.api):
         viewer, runner = team.browser("vera"), team.browser("rita")
         own = ["jobs", "jobs/release", "tasks", f"tasks/{run}.deploy.0", f"workflows/{run}"]
@@ -234,6 +243,7 @@ def test_the_archive_keeps_it(company: Company, local_archive: Archive, result: 
         Mover(store, local_archive, "m1", timing).settle()
         ((listed,),) = RunReader(store).newest(["release"], whole=False)
         assert [warning.message for warning in listed.warnings] == [message.format(run)]
+        assert listed.status == store.run_states([run])[run].status == ("FAILED" if message == ADVISED else "SUCCESS")
         assert store.run_states([run])[run].warnings == listed.warnings
     assert not company.redis.keys("task:*")
 
@@ -244,7 +254,7 @@ def test_a_deleted_run_does_not_turn_green(company: Company, result: Result, job
     assert TaskStore(company.redis, limits=Limits(retention=-10)).purge("leader")
     assert RunReader(company.store).page("release", 1).runs[0].warnings
     cell = result_of(company.schedules.schedules(1)[0][0])
-    assert (cell.text, cell.plain) == ("SUCCESS with warnings", "SUCCESS")
+    assert cell.text == ("SUCCESS with warnings" if result.warnings else "FAILED")
 
 
 def test_the_message_of_a_failure_names_a_rollback_that_had_nothing_to_undo(company: Company) -> None:

@@ -47,12 +47,12 @@ def test_without_an_archive_a_task_gets_no_variable(make_system: MakeSystem) -> 
     assert (machine.given, system.listed("a")["state"]) == ([None], "off")
 
 
-def test_without_an_archive_a_command_that_relies_on_the_variable_gets_a_warning(make_system: MakeSystem) -> None:
+def test_without_an_archive_a_command_that_relies_on_the_variable_fails_before_it_runs(make_system: MakeSystem) -> None:
     machine = make_system(None).machine()
-    (warning,) = machine.ran("a", files(), content='df > "$TASK_ARTIFACTS/disks"').warnings
-    assert "no archive" in warning.message
-    assert not machine.ran("b", files(), content='df > "${TASK_ARTIFACTS:-.}/disks"').warnings
-    assert not machine.ran("c", files(), content='test -z "$TASK_ARTIFACTS" || cp a "$TASK_ARTIFACTS"').warnings
+    result = machine.ran("a", files(), content='df > "$TASK_ARTIFACTS/disks"')
+    assert (result.status, "no archive" in result.error, machine.given) == ("FAILED", True, [])
+    assert not machine.ran("b", files(), content='df > "${TASK_ARTIFACTS:-.}/disks"').error
+    assert not machine.ran("c", files(), content='test -z "$TASK_ARTIFACTS" || cp a "$TASK_ARTIFACTS"').error
 
 
 def test_links_and_special_files_are_reported_and_not_followed(system: System, tmp_path: Path) -> None:
@@ -72,7 +72,7 @@ def test_links_and_special_files_are_reported_and_not_followed(system: System, t
     machine.upload()
     skipped = {"a-link": "LINK", "folder": "LINK", "fifo": "SPECIAL", "socket": "SPECIAL"}
     assert kept_and_skipped(system, "a") == (["real"], skipped)
-    assert result.error.startswith("warning: $TASK_ARTIFACTS/a-link was not kept: it is a symbolic link")
+    assert result.error.startswith("$TASK_ARTIFACTS/a-link was not kept: it is a symbolic link")
     assert result.error.endswith("(and 3 more)")
     assert (tmp_path / "private" / "key").exists()
 
@@ -157,11 +157,10 @@ def test_a_file_with_a_secret_is_kept_and_the_run_has_a_warning(system: System) 
     assert kept_and_skipped(system, "a") == (list("abcd"), {})
 
 
-def test_a_spool_that_cannot_be_written_does_not_fail_the_task(system: System) -> None:
+def test_a_spool_that_cannot_be_written_fails_the_task(system: System) -> None:
     machine = system.machine()
     machine.home.mkdir()
     (machine.home / "spool").touch()
     result = machine.ran("a", files(a=b"1"))
-    assert (result.status, result.has_artifacts) == ("SUCCESS", False)
-    assert [warning.kind for warning in result.warnings] == ["artifact-dropped"]
+    assert (result.status, result.has_artifacts) == ("FAILED", False)
     assert "can't write to its spool" in result.error

@@ -19,7 +19,7 @@ from tests.support.live_files import paths_in
 
 pytestmark = pytest.mark.long
 
-SHELL = 'cd "$TASK_ARTIFACTS"; mkdir eu; echo 1 > eu/报告.csv; head -c 2000000 /dev/urandom > large; ln -s large link'
+SHELL = 'cd "$TASK_ARTIFACTS"; mkdir eu; echo 1 > eu/报告.csv; head -c 2000000 /dev/urandom > large'
 SPOIL = "cd $TASK_NEEDS/call; cat status artifacts/*; echo x | tee status artifacts/call > artifacts/new"
 PYTHON = "import os; open(os.environ['TASK_ARTIFACTS'] + '/python', 'w').write('2'); raise SystemExit(3)"
 
@@ -32,6 +32,7 @@ def test_files_go_from_one_joined_machine_to_another_and_to_the_command(own_site
     on_db, on_web = {"labels": {"role": "db"}}, {"labels": {"role": "web"}}
     tasks = {
         "shell": {"content": f"{SHELL}; sha256sum large", **on_db},
+        "link": {"content": "ln -s large $TASK_ARTIFACTS/link", **on_db},
         "script": {"type": "PYTHON", "content": PYTHON, **on_web},
         "call": {"type": "CALL", "content": "os:system", "args": ["echo 3 > $TASK_ARTIFACTS/call"], **on_web},
         "sum": {"content": "cd $TASK_NEEDS/shell/artifacts; sha256sum large", "needs": ["shell"], **on_web},
@@ -44,10 +45,10 @@ def test_files_go_from_one_joined_machine_to_another_and_to_the_command(own_site
         client.wait_for_workflow("w", 120)
         assert (client.log("w.sum"), client.log("w.cat")) == (client.log("w.shell"), "3\n2")
         assert client.log("w.each.0") == client.log("w.each.1") == "SUCCESS\n3\n"
-        assert "link was not kept" in json.loads(site.dts("get", "w.shell", "--json").stdout)["error"]
+        assert "link was not kept" in json.loads(site.dts("get", "w.link", "--json").stdout)["error"]
     listed = site.dts("artifacts", "w.shell")
     assert listed.stdout == "eu/报告.csv\t2\tcomplete\nlarge\t2000000\tcomplete\n"
-    assert "link was not kept: it is a symbolic link" in listed.stderr
+    assert "link was not kept: it is a symbolic link" in site.dts("artifacts", "w.link").stderr
     (tmp_path / "large").write_text("mine")
     refused = site.dts("artifacts", "w.shell", "-o", tmp_path)
     assert (refused.returncode, "--overwrite" in refused.stderr, tree(tmp_path)) == (2, True, {"large": b"mine"})

@@ -106,7 +106,7 @@ def test_the_wait_for_a_machine_that_is_gone_ends_and_late_files_are_still_taken
         system.age(task_id, 241)
     got, warnings = system.machine("db2").needs("c", "a", "b")
     assert got == {
-        "a/artifacts/a": b"1",
+        "a/artifactsKept/a": b"1",
         "a/artifactsMissing": b"large did not reach dts: its agent has sent nothing for 240 s\n",
         "b/artifactsMissing": b"no file reached dts: its agent has sent nothing for 240 s\n",
     }
@@ -155,7 +155,7 @@ def test_a_missing_object_is_reported_to_the_task_that_needs_it(system: System, 
     objects = system.archive.objects
     objects.delete([one.name for one in objects.list() if one.name.endswith(f"artifacts-1-{part}")])
     got, (warning,) = machine.needs("b", "a")
-    assert sorted(got) == [*(f"a/artifacts/{name}" for name in whole), "a/artifactsMissing"]
+    assert sorted(got) == [*(f"a/artifactsKept/{name}" for name in whole), "a/artifactsMissing"]
     assert warning.endswith("is damaged or missing in the archive")
 
 

@@ -1,4 +1,4 @@
--- add_machine: adds the tasks for a machine to a workflow that has succeeded without it. The rules of a retry apply.
+-- add_machine: adds the tasks for a machine to a workflow whose tasks have succeeded without it. The rules of a retry apply.
 -- The tasks are named by their ids, so the script builds their keys.
 -- Returns OK; STALE_STATE: the workflow has changed, or is not whole in Redis; CONFLICT: another task has one of the ids;
 --         {FULL, the reason}: the project is at its quota
@@ -26,7 +26,8 @@ while ARGV[at] do
 end
 
 local created_at, names, stub = hmget(run, 'createdAt', 'tasks', 'stub')
-if stub or created_at ~= seen_created_at or names ~= seen_names or Ends.workflow_end(workflow) ~= 'SUCCESS' then
+local status, _, lacks_machines = Ends.read_end(workflow)
+if stub or created_at ~= seen_created_at or names ~= seen_names or status ~= 'SUCCESS' and not lacks_machines then
   return 'STALE_STATE'
 end
 for name in string.gmatch(Workflows.step_names(run), '%S+') do
@@ -49,8 +50,11 @@ for name, value in pairs(cjson.decode(changes)) do
   redis.call('HSET', run, name, value)
 end
 Warnings.withdraw_left_out(run)
--- The followers that are left wait for a failure, and would act on all machines.
-redis.call('HDEL', run, 'followers', 'cancelled')
+redis.call('HDEL', run, 'cancelled')
+if status == 'SUCCESS' then
+  -- The followers that are left wait for a failure, and would act on all machines.
+  redis.call('HDEL', run, 'followers')
+end
 for _, new in ipairs(tasks) do
   local id, task = new.id, new.key
   local digest, approval, job = hmget(space .. 'task:' .. new.copy_of, 'digest', 'approval', 'job')

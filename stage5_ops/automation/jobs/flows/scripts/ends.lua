@@ -3,6 +3,7 @@ local Allowed = require 'stage5_ops.automation.jobs.flows.scripts.allowed'
 local Beginnings = require 'stage5_ops.automation.jobs.flows.scripts.beginnings'
 local Cancels = require 'stage5_ops.automation.descendants.scripts.cancels'
 local ManualWaits = require 'stage5_ops.automation.jobs.flows.scripts.manual_waits'
+local MissedMachines = require 'stage5_ops.base.store.scripts.missed_machines'
 local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local People = require 'stage5_ops.base.store.scripts.people'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
@@ -14,14 +15,16 @@ local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
 local Workflows = require 'lib.workflows'
 
 -- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. Otherwise it may return a
--- random task that has not, as its second value. Writes nothing.
+-- random task that has not, as its second value. The third is true if it has failed only because it has left out a
+-- machine. Writes nothing.
 local function read_end(workflow)
   local key, prefix = space .. 'workflow:' .. workflow, space .. 'task:' .. workflow .. '.'
-  local known = hmget(key, 'unended')
+  local known, warnings = hmget(key, 'unended', 'warnings')
   if known and not Status.final[hmget(prefix .. known, 'status') or 'SUCCESS'] then
     return
   end
   local names, worst = {}, 'SUCCESS'
+  local lacks_machine, is_incomplete = MissedMachines.lacks_machine(warnings), false
   for name in string.gmatch(Workflows.step_names(key), '%S+') do
     names[#names + 1] = name
   end
@@ -37,6 +40,10 @@ local function read_end(workflow)
     elseif how and how ~= 'ok' and worst == 'SUCCESS' then
       worst = 'CANCELLED'
     end
+    is_incomplete = is_incomplete or status == 'SUCCESS' and lacks_machine(name)
+  end
+  if worst == 'SUCCESS' and is_incomplete then
+    return 'FAILED', nil, true
   end
   return worst
 end

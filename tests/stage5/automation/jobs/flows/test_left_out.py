@@ -67,6 +67,12 @@ def add(flows: Flows, run: str, machine: str = "web2", by: str = ANN) -> dict[st
     return added
 
 
+def statuses(flows: Flows, run: str) -> set[Status | None]:
+    """Return the status of a run, as each kind of reader computes it."""
+    listed = RunReader(flows.store).page("release", 1).runs[0]
+    return {flows.store.workflow_status(run), flows.store.run_states([run])[run].status, listed.status}
+
+
 def warned_of(flows: Flows, run: str) -> list[str]:
     warnings = flows.store.run_states([run])[run].warnings
     return [warning.message.partition(f"`dts retry {run} --machine ")[2][:-1] for warning in warnings]
@@ -89,6 +95,52 @@ def test_each_machine_gets_the_old_steps_in_order_and_only_once(flows: Flows) ->
     assert add(flows, run)["existed"]
     assert flows.ready() == warned_of(flows, run) == flows.violations() == []
     assert flows.store.workflow_status(run) is Status.SUCCESS
+
+
+@pytest.mark.long
+def test_the_run_fails_everywhere_until_it_has_all_machines_and_then_starts_its_follower(flows: Flows) -> None:
+    flows.put_flow("release", RELEASE)
+    flows.put_job({"jobId": "announce", "task": {"content": "x"}, "after": {"job": "release"}})
+    run = released(flows)
+    with pytest.raises(InvalidWorkflow, match=f"dts retry {run} --machine web2"):
+        flows.service.retry_workflow(run, ANN)
+    assert flows.task(f"{run}.undo.0").attempt == 0
+    for machine in ("web2", "web3"):
+        assert statuses(flows, run) == {Status.FAILED}
+        assert not flows.redis.exists("after:due")
+        switch_on(flows, machine)
+        add(flows, run, machine)
+        flows.finish_all()
+    assert statuses(flows, run) == {Status.SUCCESS}
+    assert flows.redis.exists("after:due")
+    assert not flows.violations()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("more", [{"allowFailure": True}, {"onlyIf": {"task": "changed"}}], ids=str)
+def test_a_machine_is_not_missed_in_a_step_that_may_fail_or_is_skipped(flows: Flows, more: dict[str, Any]) -> None:
+    run = start(flows, {"changed": {"returns": "json"}, "deploy": WEB | more})
+    flows.finish_all(False)
+    assert statuses(flows, run) == {Status.SUCCESS}
+
+
+@pytest.mark.long
+def test_a_drained_machine_is_not_expected(flows: Flows) -> None:
+    for name in ("web2", "web3"):
+        switch_on(flows, name)
+        flows.store.drain(name, ANN)
+    run = released(flows)
+    assert (statuses(flows, run), warned_of(flows, run)) == ({Status.SUCCESS}, [])
+
+
+@pytest.mark.long
+def test_the_retry_of_a_step_reaches_the_machines_that_its_child_run_has_missed(flows: Flows) -> None:
+    flows.put_flow("inner", {"deploy": WEB})
+    run = released(flows, {"all": {"job": "inner"}})
+    switch_on(flows, "web3")
+    assert flows.service.retry_workflow(run, ANN) is Answer.OK
+    flows.finish_all()
+    assert statuses(flows, run) == {Status.SUCCESS}
 
 
 @pytest.mark.long
@@ -171,7 +223,7 @@ def test_a_gate_asks_once_and_again_after_a_rejection(flows: Flows, asker: str, 
     assert "refusal" in flows.approvals.approve_task(run, asker)
     assert "refusal" not in flows.approvals.approve_task(run, approver)
     flows.finish_all()
-    assert flows.task(f"{run}.restart.1").status is flows.store.workflow_status(run) is Status.SUCCESS
+    assert flows.task(f"{run}.restart.1").status is Status.SUCCESS
     assert not flows.violations()
 
 
@@ -188,7 +240,7 @@ def test_the_strictest_gate_counts_but_only_for_steps_behind_it(flows: Flows, mo
     assert not flows.ready()
     assert "refusal" in flows.approvals.approve_task(run, BOB)
     approve_all(flows)
-    assert flows.store.workflow_status(run) is Status.SUCCESS
+    assert flows.task(f"{run}.deploy.1").status is Status.SUCCESS
     assert not flows.violations()
 
 
@@ -210,22 +262,22 @@ def test_refusals_name_their_reason(flows: Flows) -> None:
 def test_a_child_run_neither_offers_nor_takes_a_machine(flows: Flows) -> None:
     flows.put_flow("inner", {"deploy": WEB})
     run = released(flows, {"all": {"job": "inner"}})
-    assert warned_of(flows, run) == ["", ""]
-    with pytest.raises(InvalidWorkflow, match="web2 was left out by a child run"):
+    assert "deploy did not run on web2" in flows.task(f"{run}.all").result.error
+    with pytest.raises(InvalidWorkflow, match="retry it first"):
         add(flows, run)
     with pytest.raises(InvalidWorkflow, match="is a child run"):
         add(flows, str(flows.redis.hget(f"task:{run}.all", "child")))
 
 
 @pytest.mark.long
-def test_a_child_run_that_could_not_start_leaves_the_run_successful(flows: Flows) -> None:
+def test_a_child_run_that_could_not_start_adds_no_machine(flows: Flows) -> None:
     flows.put_flow("machine", {"a": {}})
     run = released(flows, {"deploy": WEB | {"job": "machine"}})
     flows.put_flow("machine", {"newer": {}})
     flows.redis.hdel("job:machine:revisions", "1", "1:about")
     with pytest.raises(InvalidWorkflow, match="no longer stored"):
         add(flows, run)
-    assert flows.store.workflow_status(run) is Status.SUCCESS
+    assert warned_of(flows, run) == ["web2", "web3"]
 
 
 @pytest.mark.long
