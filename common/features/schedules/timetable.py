@@ -41,6 +41,7 @@ from common.features.schedules.timing import (
     stored_span,
 )
 from common.text.phrases import Phrase, phrase
+from common.text.timestamps import to_seconds_or_none
 
 MOST_EXPRESSIONS, MOST_EXCEPTIONS = 20, 400
 LARGEST = 2_500_000
@@ -170,6 +171,9 @@ class Timetable(BaseModel):
         text = _text_of_date(value)
         if not isinstance(text, str):
             return value
+        if to_seconds_or_none(text.strip().upper()) is None:
+            english = "{} is neither a date like 2026-11-07 nor a time like 2026-11-07T03:00:00Z"
+            raise ValueError(phrase("schedule.bound", english, repr(text[:50])))
         # The zone is missing if it is invalid, which has its own error.
         timezone = info.data.get("timezone", "UTC")
         if info.field_name == "end" and re.fullmatch(r"\d{4}-?\d\d-?\d\d", day := text.strip()):

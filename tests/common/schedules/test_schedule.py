@@ -27,7 +27,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     ({"every": "1h", "except": [f"2027-01-{day:02}" for day in range(1, 31)] * 14}, "400"),
     ({"every": "1h", "from": "2028-01-01T00:00Z", "until": "2027-01-01T00:00Z"}, "before `from`"),
     ({"every": "1h", "until": "tomorrow"}, "2026-11-07T03:00:00Z"),
-    ({"every": "1h", "until": "2027-02-30"}, "until"),
+    ({"every": "1h", "until": "08.01.2027"}, "until: '08.01.2027' is neither a date like 2026-11-07"),
     ({"every": "1h", "until": "2027-01-08", "timezone": "Europe/Berln"}, "like Europe/Berlin"),
     ({"every": "1h", "paused": "maybe"}, "paused"),
     ({"every": "1h", "jitter": -1}, "jitter"),
