@@ -255,7 +255,7 @@ def _source(given: dict[str, Any]) -> Callable[["Calendar"], "Imported"]:
     from stage5_ops.automation.calendars.sources.countries import Country, import_country
     from stage5_ops.automation.calendars.sources.ics import Selection, import_ics
     from stage5_ops.automation.calendars.sources.ics_events import read_ics
-    from stage5_ops.automation.calendars.sources.ics_questions import ask_about
+    from stage5_ops.automation.calendars.sources.terminal import ask_about
 
     sources = [option for option in ("country", "exchange", "file") if given[option]]
     if len(sources) != 1:

@@ -11,8 +11,8 @@ from common.domain.errors import InvalidCalendar
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.sources.ics import Selection, import_ics
 from stage5_ops.automation.calendars.sources.ics_events import read_ics
-from stage5_ops.automation.calendars.sources.ics_questions import ask_about
 from stage5_ops.automation.calendars.sources.imported import Imported, renewed
+from stage5_ops.automation.calendars.sources.terminal import ask_about
 
 pytestmark = pytest.mark.long
 
