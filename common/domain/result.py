@@ -189,6 +189,8 @@ def _rounded(seconds: float | None) -> float | None:
     return round(seconds, 4)
 
 
+NOT_STARTED = TerminationProof("not started", certain=True)
+"""The proof of an attempt whose command never began. Such an attempt does not count for `maxLost`."""
 PERHAPS_MEMORY = "; if nobody sent it, the machine was out of memory"
 """It follows "ended by SIGKILL" if the cause is unknown."""
 _STOP_MESSAGES = {
@@ -227,6 +229,11 @@ def stopped_result(reason: Reason, code: int | None, timeout: float) -> Result:
     if code is not None:
         code = _shell_exit_code(code)
     return Result(status, reason, code, error)
+
+
+def not_started_result(reason: Reason, timeout: float) -> Result:
+    """Return the result of an attempt that was stopped before its command began. `timeout` is in seconds."""
+    return replace(stopped_result(reason, None, timeout), proof=NOT_STARTED)
 
 
 def signal_name(number: int) -> str:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 
 from common.contracts import Cancellation, Output
-from common.domain.result import Reason, Result, TerminationProof, exit_result, stopped_result
+from common.domain.result import Reason, Result, TerminationProof, exit_result, not_started_result, stopped_result
 from common.domain.status import Status
 from common.executors.containment.background import read_processes, unfinished_programs
 from common.executors.containment.oom_score import OOM_SCORE_CHECK_DELAY, raise_inherited_oom_scores, raise_oom_score
@@ -57,7 +57,7 @@ def run_process(
     process, except in a sandbox.
     """
     if cancelled.is_set():
-        return stopped_result(Reason(cancelled.reason), None, command.timeout)
+        return not_started_result(Reason(cancelled.reason), command.timeout)
     if command.sandbox:
         return command.sandbox.run(command, cancelled, output, process_groups)
     try:

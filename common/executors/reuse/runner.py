@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from common.contracts import Cancellation, Output
-from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, stopped_result
+from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, not_started_result
 from common.domain.status import Status
 from common.domain.task import Task
 from common.executors.commands import CommandRunner, marker_variables
@@ -107,19 +107,22 @@ class WorkerRunner:
             mark,
         )
         worker.calls += 1
+        may_have_begun = False
         try:
             worker.places.borrow_files(task.paths.files)
             self._context.progress.open(task, worker.places.progress, self._context.user)
             worker.task = task
             if spec.secret_files:
                 worker.places.link(secret_files(spec))
+            may_have_begun = True
             answer = worker.process.call(request, began + spec.timeout, call.cancelled, call.output)
         except NotBegun:
             # If even a new one dies, its exit code and output say why.
             answer = Answer(OUTDATED, "it has died") if used else NO_ANSWER
         except BaseException as error:
             self._end(worker, NEVER, _NO_OUTPUT, timeout=0.0, grace=0.0)
-            if isinstance(error, OSError):
+            # AGENT_ERROR says that the function has not run, so that the task may start again without a retry.
+            if isinstance(error, OSError) and not may_have_begun:
                 return machine_failure(error)
             raise
         if answer.state == OUTDATED:
@@ -141,7 +144,8 @@ class WorkerRunner:
         if worker.process.never_began():
             # Its exit code may be that of an earlier call, or 0 because it was dismissed.
             if call.cancelled.is_set() or time.monotonic() >= began + task.spec.timeout:
-                return replace(_not_started(call), proof=result.proof)
+                stopped = _not_started(call)
+                return stopped if result.proof and result.proof.certain else replace(stopped, proof=result.proof)
             if worker.calls > 1:
                 return None
         answer = worker.process.answer()
@@ -214,7 +218,7 @@ def _limits_of(task: Task) -> dict[str, object]:
 
 
 def _not_started(call: _Call) -> Result:
-    return stopped_result(Reason(call.cancelled.reason or Reason.TIMEOUT), None, call.task.spec.timeout)
+    return not_started_result(Reason(call.cancelled.reason or Reason.TIMEOUT), call.task.spec.timeout)
 
 
 def _log_replaced(task: Task, why: str) -> None:

@@ -79,7 +79,7 @@ class ServerFields(BaseFields):
     - `late_after`: a task that has not ended so many seconds after it was due is reported as late.
     - `sandbox` isolates the task from the other processes and files of its machine.
     - `max_lost` replaces DTS_MAX_LOST, and also counts attempts that their agent stopped. With 1, only a retry starts
-      the command again.
+      the command again. For the tasks of jobs, the store takes `retries` + 1 as its default (max_lost.lua).
     - `files` is the id of an uploaded bundle. Each attempt gets a private copy of its files.
     - `submits` gives each attempt a token with which it can submit tasks, and read those.
     - `returns` is the format of the value that a command writes to the file $TASK_RETURN. With it, a function can

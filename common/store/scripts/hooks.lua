@@ -71,9 +71,9 @@ Hooks.fields.due = { 'calendarRevision', 'trusted', 'digest', 'writtenBy' }
 Hooks.fields.fire = { 'calendarRevision', 'askedBy' }
 Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry', 'rates', 'needs' }
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
-Hooks.fields.requeue = { 'maxLost' }
+Hooks.fields.requeue = { 'maxLost', 'job', 'jobOrigin' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
-  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when', 'tracked' }
+  'group', 'itemOf', 'files', 'failedStart', 'subtaskWarning', 'when', 'tracked', 'notBegun' }
 Hooks.fields.start = { 'unapproved', 'job', 'project', 'onAgentLost', 'rates' }
 Hooks.fields.ending = { 'notify', 'notifies', 'approval', 'group', 'itemsMade', 'followed', 'ancestry', 'behind',
   'inLineSince', 'rates', 'job', 'tracked' }
@@ -528,8 +528,7 @@ function Hooks.reported.result(task, result)
     Warnings.add_warnings(task.key, result.warnings)
   end
   if result.budget == 'none' or result.budget == 'lost' then
-    result.most_lost = MaxLost.max_lost(task.key)
-    result.budget = result.most_lost and 'lost' or result.budget
+    MaxLost.count_result(task, result)
   end
 end
 
@@ -538,8 +537,8 @@ function Hooks.reported.failure(task, result, after)
   if after == 'FAILED' and (task.linked or task.cancelRequested) and Cancels.cancelled_in_family(task.key) then
     return 'CANCELLED'
   elseif after == 'FAILED' and result.budget == 'lost' then
-    result.error = MaxLost.with_max_lost(task.key, result.error, task.lost)
-  elseif after == 'PENDING' and Warnings.was_interrupted(result) then
+    result.error = result.error .. MaxLost.advice(task.key, task.lost)
+  elseif after == 'PENDING' and Warnings.was_interrupted(result) and not MaxLost.never_began(result) then
     Warnings.on_restart(task.key, task.agent)
   end
   return after
@@ -574,9 +573,9 @@ function Hooks.try_release.attempt(task, seen)
   if task.status == 'RUNNING' and task.onAgentLost == 'wait' then
     release.detail = Wait.release_of(task, seen.lease, seen.reason)
   end
-  if task.status == 'RUNNING' and task.maxLost then
-    release.most_lost = MaxLost.max_lost(task.key)
-    release.advice = MaxLost.with_max_lost(task.key, '', (tonumber(task.lost) or 0) + 1)
+  if task.status == 'RUNNING' and (task.maxLost or task.job or task.jobOrigin) then
+    release.most_lost = MaxLost.most_lost(task.key)
+    release.advice = MaxLost.advice(task.key, (tonumber(task.lost) or 0) + 1)
   end
   return release.detail and release
 end
@@ -842,6 +841,9 @@ function Hooks.retried.task(task, call)
   end
   if task.workflow or task.late then
     Runs.follow_late_run(task.id, task.workflow)
+  end
+  if task.notBegun then
+    redis.call('HDEL', task.key, 'notBegun')
   end
   if task.subtaskWarning then
     Warnings.add_warnings(task.key, task.subtaskWarning)

@@ -21,7 +21,7 @@ local Watches = require 'lib.watches'
 
 local pending, delayed, wakeup, dead_tasks, cancelling = unpack(KEYS, 8, 12)
 -- How many agents may be lost with one task, and the longest wait before a retry in ms, unless the task sets these.
-local max_lost, max_retry_delay = ARGV[3], ARGV[4]
+local max_lost, max_retry_delay = tonumber(ARGV[3]), ARGV[4]
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'reported', 'failures', 'lost', 'cancelRequested', 'createdAt',
   'dueAt', 'linked', 'watches', 'liveTail', 'startedAt' }
 local count = (#ARGV - 4) / 24
@@ -43,7 +43,7 @@ local function request(n)
     exit_code = exit_code, error = error_text, output = output, output_bytes = output_bytes, budget = budget,
     jitter = jitter, log_offset = log_offset, log_text = log_text, proof = proof, ms_since_start = ms_since_start,
     background_ended = background_ended, returned = returned, uploads = uploads, warnings = warnings,
-    duration_ms = duration_ms, exception = exception, gaps = gaps, progress = progress,
+    duration_ms = duration_ms, exception = exception, gaps = gaps, progress = progress, most_lost = max_lost,
   }
 end
 
@@ -137,8 +137,7 @@ local function report(task, result)
   local next_status = result.status
   local retry_delay = 0
   if result.budget ~= '' then
-    next_status, retry_delay =
-      Retries.decide(task, result, tonumber(result.most_lost or max_lost), tonumber(max_retry_delay))
+    next_status, retry_delay = Retries.decide(task, result, result.most_lost, tonumber(max_retry_delay))
   end
   if next_status ~= 'SUCCESS' then
     next_status = Hooks.reported.failure(task, result, next_status)

@@ -181,6 +181,8 @@ def _member(name: str, value: Any) -> str:
 
 def _proof(record: Mapping[str, Any]) -> str:
     """Describe how the processes of an attempt ended. Unexpected values are printed unchanged."""
+    if record.get("by") == "not started":
+        return "its command never began"
     words = ["all processes ended" if record.get("certain", True) else "NOT PROVED that all processes ended"]
     signals = record.get("signals")
     if isinstance(signals, list):

@@ -132,6 +132,8 @@ class StoredTask:
     """If a webhook started it: the job, and the digest of the delivery."""
     max_lost: int = 0
     """Its own `maxLost`; 0 without one."""
+    of_job: bool = field(default=False, kw_only=True)
+    """Whether it is a task of a job, or descends from one."""
     late_after: float = 0.0
     late_at: float = 0.0
     """When it is late unless it has ended, in seconds since 1970; 0 if never."""

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from common.domain.result import CHARGED
+from common.domain.result import CHARGED, NOT_STARTED
 from common.domain.retry_time import RetryTime, decode_retry_time
 from common.domain.status import Status, Verb
 from common.text.timestamps import to_seconds_or_zero
@@ -72,9 +72,9 @@ def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int) -> Iter
     failed = [entry for entry in again if entry.verb is Verb.REPORT and entry.more.get("reason") in _CHARGED]
     lost = [entry for entry in again if _lost(entry)]
     if life.stored and life.stored.max_lost:
-        # The task's own limit counts every attempt that was interrupted, whatever the reason.
+        # The task's own limit counts every command that was interrupted, whatever the reason.
         max_lost = life.stored.max_lost
-        lost = [entry for entry in again if entry.before is Status.RUNNING and entry not in failed]
+        lost = [entry for entry in again if _may_have_begun(entry) and entry not in failed]
     retries = life.stored.retries if life.stored else len(failed)
     if len(failed) > retries:
         seen = f"{len(failed)} failures were retried, but it has only {retries} retries"
@@ -82,6 +82,12 @@ def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int) -> Iter
     if len(lost) >= max_lost:
         seen = f"it ran again after {len(lost)} lost agents; the limit is {max_lost}"
         yield Violation(I10, life.task_id, seen, tuple(entry.raw for entry in lost))
+
+
+def _may_have_begun(entry: Entry) -> bool:
+    """Return whether the attempt that ends with this entry may have started its command."""
+    never_began = entry.more.get("reason") == "AGENT_ERROR" or entry.more.get("proof") == NOT_STARTED.record()
+    return entry.before is Status.RUNNING and not never_began
 
 
 def _lost(entry: Entry) -> bool:

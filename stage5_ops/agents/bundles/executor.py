@@ -7,7 +7,7 @@ from pathlib import Path
 
 from common.clock import Clock
 from common.contracts import Cancellation, Executor, Output
-from common.domain.result import Reason, Result, failure, stopped_result
+from common.domain.result import Reason, Result, failure, not_started_result
 from common.domain.task import Task
 from common.executors.failures import machine_failure
 from dts_client.bundle_format import InvalidBundle
@@ -37,7 +37,7 @@ class FilesExecutor:
         try:
             copy = self.cache.copy(bundle_id, self.work_dir, task.guest) or self._fetch(bundle_id, download, task.guest)
         except DownloadCancelled:
-            stopped = stopped_result(Reason(cancelled.reason), None, task.spec.timeout)
+            stopped = not_started_result(Reason(cancelled.reason), task.spec.timeout)
             return replace(stopped, error=f"{stopped.error}, while it waited for its files from the archive")
         except (InvalidBundle, Refused) as error:
             return failure(Reason.SPAWN_ERROR, f"files: {error}. {_ADVICE}")

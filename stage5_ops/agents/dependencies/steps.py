@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from common.contracts import Cancellation, Output
-from common.domain.result import Reason, Result, stopped_result
+from common.domain.result import Reason, Result, not_started_result
 from common.domain.task import Task
 from common.executors.commands import marker_variables
 from common.executors.context import ExecutorContext
@@ -82,9 +82,12 @@ class BuildSteps:
         raise self._stopped(Reason(result.reason), result)
 
     def _stopped(self, reason: Reason, program: Result | None = None) -> BuildFailed:
-        result = stopped_result(reason, None, self._timeout)
+        result = not_started_result(reason, self._timeout)
         error = f"{result.error}, before the script's dependencies were installed"
-        return BuildFailed(replace(result, error=error, proof=program.proof if program else None))
+        if program and not (program.proof and program.proof.certain):
+            # A process of the build may be left.
+            result = replace(result, proof=program.proof)
+        return BuildFailed(replace(result, error=error))
 
 
 class HeldOutput:

@@ -167,6 +167,8 @@ def _with_defaults(entry: CoveredTask, step: WorkflowTaskSpec, named: Revision) 
 def _settings(spec: TaskSpec) -> CoveredTask:
     # Not `model_dump`: it would turn {from: NAME} into an object, where clients expect text.
     settings = {to_camel(name): getattr(spec, name) for name in _SHOWN}
+    # Only jobs have approvals, so this is the default.
+    settings["maxLost"] = spec.max_lost or spec.retries + 1
     if spec.http:
         # A client may show only `content`, and nobody should approve a call unseen.
         settings |= {"http": spec.http, "content": call_text(spec.http)}

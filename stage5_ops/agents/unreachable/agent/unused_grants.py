@@ -7,12 +7,13 @@ earlier request, which is granted after it. The leader takes other such attempts
 
 import threading
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from common.clock import Clock
 from common.contracts import Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.result import Reason, failure
+from common.domain.result import NOT_STARTED, Reason, failure
 from common.domain.status import Answer
 from common.process.service import Service, next_tick
 from stage2_zk.agent.inbox import AssignedAttempts, RequestStart
@@ -23,7 +24,7 @@ PATIENCE = 3.0
 """Seconds from the last request until an attempt is released. By then the leader has dispatched it again."""
 IN_DOUBT = (Answer.FENCED, Answer.STALE_STATE, Answer.FULL)
 """The refusals after which the gate may still grant the attempt, or may have granted it."""
-NOT_STARTED = failure(Reason.FENCED, "it did not start, because the permission did not reach its agent")
+UNUSED = replace(failure(Reason.FENCED, "it did not start, because the permission did not reach its agent"), proof=NOT_STARTED)
 
 
 class UnusedGrants(Service):
@@ -68,7 +69,7 @@ class UnusedGrants(Service):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
             self._report.finished(
-                [FinishedAttempt(attempt, NOT_STARTED, LogChunk(attempt, 0, "")) for attempt in unused]
+                [FinishedAttempt(attempt, UNUSED, LogChunk(attempt, 0, "")) for attempt in unused]
             )
         self._note([*unused, *in_flight.intersection(due)], in_doubt=())
         return next_tick(CHECK_INTERVAL)

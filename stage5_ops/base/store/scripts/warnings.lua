@@ -112,11 +112,9 @@ local function as_inner_warning(line, name)
   return '{"inner":"' .. name .. (inner and ': ' .. inner or '') .. '",' .. string.sub(rest, 2), decoded(line).kind or ''
 end
 
--- Returns whether the command of this result had started when its agent was lost or stopped.
+-- Returns whether the agent of this result was lost or stopped.
 local function was_interrupted(result)
-  -- Without a proof, a stopped attempt had no process yet.
-  local stopped = (result.reason == 'AGENT_STOPPED' or result.reason == 'FENCED') and result.proof ~= ''
-  return stopped or result.reason == 'AGENT_LOST'
+  return result.reason == 'AGENT_STOPPED' or result.reason == 'FENCED' or result.reason == 'AGENT_LOST'
 end
 
 -- Called when a command has started on this agent, and will start again because the agent was lost or stopped.
