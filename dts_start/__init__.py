@@ -32,7 +32,8 @@ def load_common() -> None:
     """Load `common` of dts, even if the path has another one. Raises ImportError if the other one is already loaded."""
     loaded = sys.modules.get("common")
     if loaded:
-        folder = os.path.dirname(os.path.realpath(loaded.__file__ or ""))
+        # A folder without __init__.py has no file.
+        folder = os.path.dirname(os.path.realpath(loaded.__file__)) if loaded.__file__ else loaded.__path__[0]
         if folder != COMMON:
             raise ImportError(_foreign(folder))
         return

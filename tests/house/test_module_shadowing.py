@@ -67,3 +67,14 @@ def test_another_common_on_the_path_is_reported_or_ignored(folder: Path, tmp_pat
     assert done.returncode == 1
     assert f"another module named 'common' hides that of dts: {own / 'common'}. Remove" in done.stderr
     assert run(elsewhere, sys.executable, "-m", "stage1_mvp", "--help", PYTHONPATH=str(own)).returncode == 0
+
+
+def test_a_program_gets_its_own_folder_common_and_dts_keeps_its_own(tmp_path: Path) -> None:
+    (tmp_path / "common").mkdir()
+    (tmp_path / "common/prices.csv").touch()
+    assert run(tmp_path, sys.executable, "-c", "import common.clock").returncode == 0
+    (tmp_path / "common/settings.py").write_text("OWN = 1\n")
+    assert run(tmp_path, sys.executable, "-c", "from common.settings import OWN").returncode == 0
+    assert run(tmp_path, sys.executable, "-c", "import stage1_mvp, common.clock").returncode == 0
+    clash = run(tmp_path, sys.executable, "-c", "import common.settings, stage1_mvp")
+    assert f"hides that of dts: {tmp_path / 'common'}" in clash.stderr
