@@ -23,6 +23,9 @@ _OF_RUN = ("project", "files", "notify")
 _OTHER_RULES = dict.fromkeys(_OF_RUN, "inherited") | dict.fromkeys(
     ("requestId", "tasks", "params", "shards", "onlyIf", "forEach", "atOnce", "stopAfter", "allowFailure"), "free"
 )
+_OWN_PREFIXES = ("PARAM_", "DTS_API_TOKEN")
+_OWN_VARIABLES = frozenset({"TASK_SHARD", "TASK_SHARDS", "TASK_MACHINE", "TASK_SCHEDULED_AT"})
+"""They say which part of a run the parent is."""
 _USUAL_PRIORITY, _LONGEST_REQUEST_ID = 4, 200
 
 
@@ -59,7 +62,17 @@ def _inherit(
         # A machine needs all labels of a task, so further ones only narrow the choice.
         fields["labels"] = {**(child.get("labels") or {}), **(parent.get("labels") or {})}
         fields.setdefault("priority", parent.get("priority", _USUAL_PRIORITY))
+        if env := _inherited_env(parent):
+            fields["env"] = env | (child.get("env") or {})
     return fields
+
+
+def _inherited_env(parent: Fields) -> dict[str, str]:
+    """Return the parent's `env`, without its parameters, its token, and the variables that dts has put there."""
+    env = parent.get("env") or {}
+    return {
+        name: value for name, value in env.items() if not (name.startswith(_OWN_PREFIXES) or name in _OWN_VARIABLES)
+    }
 
 
 def _why_refused(name: str, value: Any, of_parent: Any, rule: str | None) -> str:

@@ -94,6 +94,8 @@ class RequestFields(AllFields, MayBeRun):
             request = request.model_copy(update={"files": ""})
         if self.priority != USUAL and self._inherits_priority(task_id):
             request = request.model_copy(update={"priority": USUAL})
+        if self.env and self.is_by_task:
+            request = request.model_copy(update={"env": self._own_env(task_id, self.env)})
         if project_fields(self.project):
             return request, f"@{self.project}"
         return request, ""

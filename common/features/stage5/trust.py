@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from common.domain.tracing import caller
 
@@ -40,6 +40,8 @@ class Submitter:
     attempt: int
     inherit_priority: frozenset[str] = frozenset()
     """The ids of the tasks, or the names of the steps, that were submitted without a priority."""
+    own_env: Mapping[str, Mapping[str, str]] = field(default_factory=dict, compare=False)
+    """By the same ids or names, the `env` with which each was submitted."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -212,6 +212,10 @@ class Workflow(MayBeRun):
                 part.pop("files", None)
             for name in filter(self._inherits_priority, self.tasks):
                 document["tasks"][name].pop("priority", None)
+            for name, task in self.tasks.items():
+                document["tasks"][name].pop("env", None)
+                if env := self._own_env(name, task.env):
+                    document["tasks"][name]["env"] = env
         return hashlib.blake2b(json.dumps(document, sort_keys=True).encode(), digest_size=12).hexdigest()
 
 

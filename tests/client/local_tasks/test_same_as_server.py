@@ -225,8 +225,8 @@ def test_a_handler_does_not_hide_a_cancel(name: str, shop: Any, dts_tasks: Local
 
 
 @pytest.mark.usefixtures("dts_tasks")
-def test_a_child_does_not_see_the_variables_of_its_parent(shop: Any) -> None:
-    assert shop.with_child.submit().get() == [None, "open"]
+def test_a_child_inherits_the_variables_of_its_parent(shop: Any) -> None:
+    assert shop.with_child.submit().get() == ["open", "open"]
     assert shop.with_child.submit(env={"SHOP": "shut"}).get() == ["shut", "open"]
 
 

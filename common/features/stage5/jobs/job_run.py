@@ -127,6 +127,11 @@ class MayBeRun(BaseModel):
         """Digests omit an inherited priority, so that they match those from before it was inherited."""
         return bool(self.trust and self.trust.submitter and name in self.trust.submitter.inherit_priority)
 
+    def _own_env(self, name: str | None, env: dict[str, str]) -> dict[str, str]:
+        """Return `env` without the inherited variables, which digests omit too."""
+        submitter = self.trust and self.trust.submitter
+        return dict(submitter.own_env.get(name or "", env)) if submitter else env
+
     def with_trust(self, trust: Trust | None) -> Self:
         """Return a copy with this mark. With None, return it as it is."""
         return self._marked("_trust", trust)

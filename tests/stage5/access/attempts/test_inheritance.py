@@ -279,3 +279,20 @@ def test_a_parent_finds_the_children_from_before_they_inherited_its_priority(off
 
     assert submit(priority=4) == submit()
     assert office.refused(parent, "POST", "tasks", **PLAIN, priority=9, requestId="mail").startswith("409")
+
+
+def test_descendants_get_the_env_but_no_parameters_tokens_or_values_of_secrets(office: Office) -> None:
+    env = {"DRY_RUN": "1", "SHOP": "eu", "DTS_API_TOKEN_FILE": "/etc/token"}
+    office.put("root", "jobs/ship", task=SHIP | SUBMITS | {"env": env}, params={"day": {"default": "monday"}})
+    parent = started(office, office.start("ship"))
+    step = started(office, office.post(parent, "workflows", **steps(a=SUBMITS | {"env": {"SHOP": "us"}})) + ".a")
+    last = office.post(step, "tasks", **PLAIN)
+    assert office.get(f"tasks/{last}")["env"] == {"DRY_RUN": "1", "SHOP": "us"}
+
+
+def test_a_child_from_before_env_was_inherited_is_not_submitted_again(office: Office) -> None:
+    parent, own = running(office, "root"), PLAIN | {"env": {"SHOP": "eu"}}
+    requests = {"tasks": own | {"requestId": "one"}, "workflows": steps(a=own) | {"workflowId": uuid.uuid4().hex}}
+    first = [office.post(parent, route, **body) for route, body in requests.items()]
+    office.store.redis.hset(office.store.keys.task(parent), "env", '{"DRY_RUN":"1","SHOP":"eu"}')
+    assert [office.post(parent, route, **body) for route, body in requests.items()] == first
