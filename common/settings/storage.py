@@ -59,4 +59,4 @@ class StorageSettings:
     run_budget: int = Field(
         1_000_000, ge=1, le=10**12, description="how many tasks a run may have, with its items, shards and child runs"
     )
-    max_lost: int = Field(3, ge=1, description="a task fails after this many agents were lost while running it")
+    max_lost: int = Field(3, ge=1, description="a plain task fails after this many agents were lost running it")

@@ -50,7 +50,7 @@ def describe_dependency_wait(task_id: str, workflow_id: str, *, behind: str = ""
     If `task_id` is empty, the task waits for the run `behind`, or else for a slot in its group.
     """
     if behind and not task_id:
-        return phrase("behind", "waits for the run {} (oneAtATime)", behind)
+        return phrase("behind", "waits for the run {}, so that the two don't overlap", behind)
     if not task_id:
         return phrase("at-once", "waits for its turn among the tasks of its step (atOnce)")
     return phrase("needs", "needs {}", name_of(task_id, workflow_id))

@@ -11,7 +11,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from common.store.tasks import TaskStore
-from stage5_ops.migrations.store import crontab_lines, epoch_and_features, job_trust, notification_queues, open_work
+from stage5_ops.migrations.store import (
+    crontab_lines,
+    epoch_and_features,
+    job_order,
+    job_trust,
+    notification_queues,
+    open_work,
+)
 
 Progress = Callable[[str], object]
 """Takes a line that says how far the work is. Call it before each batch, because it raises if the work must stop."""
@@ -36,4 +43,5 @@ MIGRATIONS = (
     Migration(5, "the trust of jobs", job_trust.migrate),
     Migration(6, "the records of open work", open_work.migrate),
     Migration(7, "the shell of imported crontab lines", crontab_lines.migrate),
+    Migration(8, "the order of runs", job_order.migrate),
 )

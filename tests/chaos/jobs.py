@@ -15,6 +15,7 @@ from dts_tools.doctor.history.schedule_times import check_schedule_times, read_s
 from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import WAIT_TIMEOUT, answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 JOB, CHAIN, SECRET = "report", "chain", "reports-db"
@@ -103,7 +104,7 @@ class JobLoad(BackgroundLoad):
             "secretFiles": {"DB_FILE": SECRET},
         }
         # An attempt that waits for a dead agent may end by its timeout.
-        task |= {"retries": 3, "retryDelay": 0.1}
+        task |= {"retries": 3, "retryDelay": 0.1, "maxLost": REPEATABLE["maxLost"]}
         params = {"marker": {}, "number": {"type": "integer", "default": number}}
         schedule = {"every": "2s", "overlap": "allow", "catchUp": "all", "params": {"marker": self.marker}}
         answered(lambda: self._client.put_job(JOB, params=params, task=task, schedule=schedule, files=files))

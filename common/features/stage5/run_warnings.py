@@ -29,12 +29,12 @@ OUTPUT_LOST = "output-lost"
 ALLOWED_FAILURE = "allowed-failure"
 OLDER_REVISION = "older-revision"
 NEWER_RUN, RESTORED = "newer-run", "restored"
-OVERLAP, NOT_SCHEDULED = "overlap", "not-scheduled"
+NOT_SCHEDULED = "not-scheduled"
 WAIVED = "waived"
 OTHER_DAY = "other-day"
 DURING_PAUSE = "during-pause"
 REPEATS = "repeats"
-AT_START = (OVERLAP, NOT_SCHEDULED, OTHER_DAY)
+AT_START = (NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 _OF_OLDER_RUNS = ("nothing-begun", "rollback-skipped", "unclear-rollback", "rolled-back")
 """The kinds about rollbacks that only stored runs have. Their records name a `step`."""
@@ -216,20 +216,7 @@ def _about_start(record: Mapping[str, Any]) -> str:
         return other_day(record)
     if record["kind"] == NOT_SCHEDULED:
         return not_scheduled()
-    if record["kind"] == TWO_RATES:
-        return two_rates(record["key"], record["rate"], record["faster"])
-    if "schedule" in record:
-        english = (
-            "it was started before {} had ended, because a schedule's `overlap` does not count retries. "
-            "To keep them apart, give the schedule's task `limits: {{{}: 1}}`, "
-            "or move its workflow into a job with `oneAtATime: true`"
-        )
-        return phrase("run-warning.retry-overlap", english, record["other"], record["schedule"])
-    english = (
-        "it was started before {} had ended, which a schedule's `overlap` does not prevent. "
-        "Give the job `oneAtATime: true`, or `oneAtATime: false` if its runs may overlap"
-    )
-    return phrase("run-warning.overlap", english, record["other"])
+    return two_rates(record["key"], record["rate"], record["faster"])
 
 
 def _about_failure(record: Mapping[str, Any]) -> str:

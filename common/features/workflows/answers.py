@@ -38,7 +38,7 @@ class StepDocument(TypedDict, total=False):
     held: Annotated[bool, ApiField(default=False)]
     """Whether the task waits only because of `atOnce`."""
     behind: NotRequired[str]
-    """With `oneAtATime`: the run that the task waits for, like release#41."""
+    """If runs must not overlap: the run that the task waits for, like release#41."""
     waitsForRate: NotRequired[str]
     """The rate that the task waits for, like "bank (10/m)". The task's own `waiting` says about how long."""
     child: NotRequired[str]

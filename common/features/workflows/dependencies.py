@@ -50,7 +50,7 @@ class WorkflowTaskState:
     held: bool = False
     """Whether it waits only for a slot of the `atOnce` of its step."""
     behind: str = field(default="", kw_only=True)
-    """With `oneAtATime`: the run that it waits for, like release#41."""
+    """If runs must not overlap: the run that it waits for, like release#41."""
     waits_for_rate: str = field(default="", kw_only=True)
     """Like "bank (10/m)"."""
     child: str = ""

@@ -37,7 +37,6 @@ local Notifications = require 'stage5_ops.automation.notifications.scripts.notif
 local OldRuns = require 'stage5_ops.automation.jobs.scripts.old_runs'
 local Once = require 'stage5_ops.automation.open_work.scripts.once'
 local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
-local Overlaps = require 'stage5_ops.automation.jobs.scripts.overlaps'
 local PausedTimes = require 'stage5_ops.automation.pause_records.scripts.paused_times'
 local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
@@ -226,9 +225,6 @@ function Hooks.created.task(task, all)
   if task.job or task.fired_for then
     OpenWork.on_create(task)
   end
-  if task.fired_for and not (task.job or task.workflow) then
-    Overlaps.on_begin_without_job('task:' .. task.id)
-  end
   if task.repair then
     Repairs.on_create(task, 'task:' .. task.id)
   end
@@ -240,6 +236,8 @@ function Hooks.created.task(task, all)
   end
   if task.job then
     Runs.note_schedulers(task)
+  end
+  if task.job or task.fired_for then
     task.behind = RunOrder.enter(task)
   end
   if task.unapproved then
@@ -488,7 +486,6 @@ function Hooks.started.task(task, agent_name)
   end
   if task.job then
     NewerRuns.on_work(task.id, agent_name)
-    Overlaps.on_start(task)
     OpenWork.on_start(task)
   end
 end
@@ -851,9 +848,6 @@ function Hooks.retried.task(task, call)
   if task.submittedBy then
     Descendants.open_descendant(task.id, task.submittedBy)
   end
-  if task.job or task.tracked then
-    Overlaps.on_retry(task)
-  end
   if task.itemOf then
     Items.on_item_retry(task.key, task.itemOf)
     task.needs = nil -- Its step waits for them.
@@ -868,7 +862,7 @@ function Hooks.retried.task(task, call)
   if task.job and task.workflow then
     NewerRuns.warn_ahead(task)
   end
-  task.behind = task.job and RunOrder.enter(task)
+  task.behind = (task.job or task.tracked) and RunOrder.enter(task)
   return task.group or task.behind
 end
 

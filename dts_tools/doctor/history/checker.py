@@ -92,6 +92,8 @@ class CheckSettings:
     """The store's time before the last jump of its clock. Earlier entries don't show how long a task has waited."""
     rates_reset: float = field(default=0.0, kw_only=True)
     """The time of the latest start with a rate that the clock has gone back behind, even by a small step."""
+    jobs_migrated: float = field(default=0.0, kw_only=True)
+    """The tasks of jobs that were created before this time may have been requeued like plain ones."""
 
 
 @dataclass(slots=True)
@@ -296,7 +298,12 @@ class HistoryChecker:
         yield from check_revocations(life, terms.revocations, terms.quiet)
         yield from check_machine_owners(life, terms.owners, terms.holds, terms.now)
         yield from check_runs(life, gate=terms.gate)
-        yield from check_results(life, max_lost=terms.max_lost, journaled_until=terms.now if journaled else 0.0)
+        yield from check_results(
+            life,
+            max_lost=terms.max_lost,
+            jobs_migrated=terms.jobs_migrated,
+            journaled_until=terms.now if journaled else 0.0,
+        )
         yield from check_retry_waits(life, terms.clock_jumped)
         yield from self._requests.note(life)
         yield from check_liveness(life, terms.agents, now=terms.now, quiet=terms.quiet)

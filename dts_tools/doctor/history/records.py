@@ -174,9 +174,9 @@ class StoredTask:
     trusted_attempts: int = 0
     """How many attempts it had before an operator's files made it untrusted."""
     behind: str = field(default="", kw_only=True)
-    """With `oneAtATime`: the run that it waits for."""
+    """If runs must not overlap: the run that it waits for."""
     in_line_since: str = field(default="", kw_only=True)
-    """If it is a whole run of a job with `oneAtATime`: since when it takes turns."""
+    """If it is a whole run that must not overlap with others: since when it takes turns."""
     undoes_since: str = field(default="", kw_only=True)
     """For a rollback: when it has followed a retry."""
     undoes: str = field(default="", kw_only=True)

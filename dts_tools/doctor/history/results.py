@@ -3,21 +3,41 @@
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
+from redis import Redis
+
 from common.domain.result import CHARGED, NOT_STARTED
 from common.domain.retry_time import RetryTime, decode_retry_time
 from common.domain.status import Status, Verb
+from common.store.keys import Keys
 from common.text.timestamps import to_seconds_or_zero
+from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I9, I10, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
 
 _CHARGED = frozenset(map(str, CHARGED))
 
 
-def check_results(life: TaskRecords, *, max_lost: int, journaled_until: float) -> Iterator[Violation]:
+def check_results(
+    life: TaskRecords, *, max_lost: int, jobs_migrated: float, journaled_until: float
+) -> Iterator[Violation]:
     """Yield each violation. Successes before `journaled_until` must be in the task's journal; 0: it has none."""
     yield from _results(life, journaled_until)
     for of_one_life in _split_at_retries(life.entries):
-        yield from _budgets(life, of_one_life, max_lost)
+        yield from _budgets(life, of_one_life, max_lost, _own_max_lost(life, jobs_migrated))
+
+
+def read_jobs_migrated(redis: Redis, keys: Keys) -> float:
+    """Return since when the tasks of jobs have a `maxLost` by default; 0 if they always had. Raises Unavailable."""
+    with redis_errors():
+        return to_seconds_or_zero(str(redis.get(f"{keys.namespace}jobs:migrated") or ""))
+
+
+def _own_max_lost(life: TaskRecords, jobs_migrated: float) -> int:
+    """Return the task's `maxLost`, or the default for the task of a job; 0 for a plain task without one."""
+    if not (stored := life.stored):
+        return 0
+    has_default = stored.of_job and stored.created >= jobs_migrated
+    return stored.max_lost or (stored.retries + 1 if has_default else 0)
 
 
 def check_retry_waits(life: TaskRecords, since: float) -> Iterator[Violation]:
@@ -67,13 +87,13 @@ def _split_at_retries(entries: Sequence[Entry]) -> Iterator[list[Entry]]:
     yield of_one
 
 
-def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int) -> Iterator[Violation]:
+def _budgets(life: TaskRecords, entries: Sequence[Entry], max_lost: int, own_max_lost: int) -> Iterator[Violation]:
     again = [entry for entry in entries if entry.after is Status.PENDING]
     failed = [entry for entry in again if entry.verb is Verb.REPORT and entry.more.get("reason") in _CHARGED]
     lost = [entry for entry in again if _lost(entry)]
-    if life.stored and life.stored.max_lost:
+    if own_max_lost:
         # The task's own limit counts every command that was interrupted, whatever the reason.
-        max_lost = life.stored.max_lost
+        max_lost = own_max_lost
         lost = [entry for entry in again if _may_have_begun(entry) and entry not in failed]
     retries = life.stored.retries if life.stored else len(failed)
     if len(failed) > retries:

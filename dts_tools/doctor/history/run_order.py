@@ -23,6 +23,15 @@ class _Period(NamedTuple):
     ended: float = math.inf
 
 
+class _Turn(NamedTuple):
+    period: _Period
+    number: int
+    """0 if the order is not checked."""
+    run: str
+    owner: str
+    """Runs with the same owner may share their turn, like those of one step on several machines."""
+
+
 class _Start(NamedTuple):
     at: float
     number: int
@@ -61,18 +70,27 @@ class RunOrderCheck:
                     if its_number.isdecimal():
                         self._starts[job, followed, entry.boot[0]].append(start._replace(number=int(its_number)))
 
+    def _lines(self) -> list[list[_Turn]]:
+        """Return the turns of the runs, grouped by the runs that must not overlap."""
+        lines = defaultdict[tuple[str, ...], list[_Turn]](list)
+        for key, periods in self._periods.items():
+            fields = ("job", "jobNumber", "jobParams", "inLine", "inLineSince", "workflow")
+            job, number, params, line, since, is_step = self._lookup(key, *fields)
+            in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
+            run = key.partition(":")[2]
+            if line:
+                # The parameters are compared here too, so that a wrong choice of the line is found.
+                name = (job, params) if job else (line,)
+                lines[name] += [_Turn(period, 0, run, self._outermost(key)) for period in in_line]
+            elif job and (is_step or number.isdecimal()):
+                # A step joins the line only when it could start, so its number says nothing about its position.
+                lines[job,] += [_Turn(period, 0 if is_step else int(number), run, run) for period in in_line]
+        return list(lines.values())
+
     def violations(self) -> Iterator[Violation]:
         """Compare the runs of each job."""
-        lines = defaultdict[str, list[tuple[_Period, int, str]]](list)
-        for key, periods in self._periods.items():
-            job, number, since, is_step = self._lookup(key, "job", "jobNumber", "inLineSince", "workflow")
-            in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
-            if is_step:
-                # A step joins the line only when it could start, so its number says nothing about its position.
-                number = "0"
-            lines[job] += [(period, int(number), key.partition(":")[2]) for period in in_line if number.isdecimal()]
-        for line in lines.values():
-            yield from _check_line(sorted(line))
+        for turns in self._lines():
+            yield from _check_line(sorted(turns))
         for (_, job, machine), starts in self._starts.items():
             newest = min(starts)
             for start in sorted(starts):
@@ -82,15 +100,22 @@ class RunOrderCheck:
                     seen = f"it started on {machine} after {job}#{newest.number}, and its run has no warning"
                     yield Violation(I46, start.task_id, seen)
 
+    def _outermost(self, key: str) -> str:
+        """Return the key of the outermost run around a task or workflow, or else its own."""
+        workflow, parent = self._lookup(key, "workflow", "parent")
+        if workflow:
+            return self._outermost(f"workflow:{workflow}")
+        return self._outermost(f"task:{parent}") if parent else key
+
     def _is_warned(self, run: str) -> bool:
         spec, warnings = self._lookup(f"workflow:{run}", "spec", "warnings")
         records = map(json_object, warnings.splitlines())
         return not spec or any(record.get("kind") == NEWER_RUN and record.get("machines") for record in records)
 
     def _runs_around(self, life: TaskRecords) -> dict[str, str]:
-        """Return each run around a job's task, from the inside, with its step that leads to the task."""
+        """Return each run around a task, from the inside, with its step that leads to the task."""
         runs, step = dict[str, str](), life.task_id
-        run = life.stored.workflow if life.stored and life.stored.job else ""
+        run = life.stored.workflow if life.stored else ""
         while run and run not in runs:
             runs[run] = step
             (step,) = self._lookup(f"workflow:{run}", "parent")
@@ -122,12 +147,14 @@ def _merged(periods: list[_Period]) -> list[_Period]:
     return merged
 
 
-def _check_line(line: list[tuple[_Period, int, str]]) -> Iterator[Violation]:
-    unfinished: list[tuple[_Period, int, str]] = []
-    for period, number, run in line:
-        unfinished = [earlier for earlier in unfinished if earlier[0].ended > period.opened]
-        for other, its_number, other_run in unfinished:
+def _check_line(line: list[_Turn]) -> Iterator[Violation]:
+    unfinished: list[_Turn] = []
+    for turn in line:
+        period = turn.period
+        unfinished = [earlier for earlier in unfinished if earlier.period.ended > period.opened]
+        for other, its_number, other_run, owner in unfinished:
             overlaps = max(period.began, other.began) < min(period.ended, other.ended)
-            if overlaps or (0 < its_number < number and other.opened < period.opened and period.began < other.ended):
-                yield Violation(I45, run, f"it began before {other_run} had ended")
-        unfinished.append((period, number, run))
+            is_later = 0 < its_number < turn.number and other.opened < period.opened
+            if owner != turn.owner and (overlaps or (is_later and period.began < other.ended)):
+                yield Violation(I45, turn.run, f"it began before {other_run} had ended")
+        unfinished.append(turn)

@@ -18,6 +18,7 @@ from dts_tools.doctor.history.leftovers import Leftovers
 from dts_tools.doctor.history.machine_owners import read_owner_log
 from dts_tools.doctor.history.rates import read_rates_reset
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
+from dts_tools.doctor.history.results import read_jobs_migrated
 from dts_tools.doctor.history.revocations import read_revocations
 from dts_tools.doctor.history.schedule_times import read_schedules
 
@@ -72,6 +73,7 @@ def check_all_histories(
     terms = replace(terms, revocations=read_revocations(*place), lookup=lives.fields, read_tasks=lives.task_fields)
     jump = TaskStore(*place).last_clock_jump()
     terms = replace(terms, clock_jumped=jump.before if jump else 0.0, rates_reset=read_rates_reset(*place))
+    terms = replace(terms, jobs_migrated=read_jobs_migrated(*place))
     if archive:
         terms = replace(terms, archived=True, retention=max(terms.retention, archive.retention))
     told("reading the journal and the client's log …")

@@ -5,7 +5,7 @@ from reprlib import Repr
 from typing import Any
 
 from common.contracts import Cancellation
-from common.domain.result import Reason, Result, TerminationProof, failure, stopped_result, success
+from common.domain.result import NOT_STARTED, Reason, Result, TerminationProof, failure, stopped_result, success
 from common.domain.retry_time import RetryTime
 from common.domain.status import Status
 from common.domain.task import Task
@@ -65,6 +65,9 @@ def _copy_optional_fields(result: Result, returned: Result, task: Task) -> Resul
     # `proof` records how the task's processes ended. Only built-in executors set it, so only with a proof are the
     # remaining fields trusted.
     if not isinstance(returned.proof, TerminationProof):
+        return result
+    if returned.proof is NOT_STARTED and task.spec.type not in ("SHELL", "PYTHON", "CALL"):
+        # A custom executor may have run other commands before the one that did not start.
         return result
     return replace(
         result,

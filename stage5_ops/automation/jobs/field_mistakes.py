@@ -27,17 +27,6 @@ def job_field_mistakes(job: Job) -> Iterator[Mistake]:
             english = "everybody who sees a run can read its parameters. Use `secrets`, or rename it if it is no secret"
             yield Mistake(("params", name), name, phrase("effect.password", english))
     yield from _of_runs(job)
-    yield from _unordered_rollout(job)
-
-
-def _unordered_rollout(job: Job) -> Iterator[Mistake]:
-    steps = job.workflow.tasks if job.workflow and job.one_at_a_time is None else {}
-    rollouts = [
-        name for name, step in steps.items() if step.reached or (step.on_each and (step.at_once or step.limits))
-    ]
-    for name in rollouts[:1]:
-        english = "runs of this rollout can overlap, and an older one can end last; give the job `oneAtATime: true`"
-        yield Mistake(("workflow", "tasks", name, "onEach"), "onEach", phrase("effect.unordered", english))
 
 
 def _of_runs(job: Job) -> Iterator[Mistake]:

@@ -134,7 +134,9 @@ class Job(BaseModel):
     )
     approval: ApprovalField = Field(None, description="a second person must approve each run")
     hook: Hook | None = Field(None, description="lets signed requests of GitHub, GitLab and others start it")
-    one_at_a_time: bool | None = Field(None, description="each run waits until the earlier ones have ended")
+    one_at_a_time: bool | None = Field(
+        None, description="each run waits until the earlier ones have ended; the default with `onEach`"
+    )
     repair: Literal["last", "all"] | None = Field(
         None, description="`last`: the next success makes up for a failure. `all`: each day counts"
     )

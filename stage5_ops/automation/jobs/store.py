@@ -218,10 +218,23 @@ def summary_of(job: Job) -> Document:
         "keep": parse_duration(job.keep) if job.keep else None,
         # The scripts apply these to earlier runs, too.
         **({"approval": strictest(job.approvals).rule("task"), "freeSteps": free} if job.approvals else {}),
-        **({} if job.one_at_a_time is None else {"oneAtATime": job.one_at_a_time}),
+        **order_of(job),
         **({"anyInput": True} if job.any_input else {}),
         **({"after": {"job": job.after.job, "when": job.after.when}} if job.after else {}),
     }
+
+
+def order_of(job: Job) -> Document:
+    """Return the part of a summary from which run_lines.lua decides which runs wait for each other."""
+    if job.one_at_a_time is False:
+        return {"oneAtATime": False}
+    if job.one_at_a_time is None and job.schedule and job.schedule.overlap == "allow":
+        return {}
+    # Two rollouts at once could leave the older release on the machines.
+    if job.workflow and any(step.on_each for step in job.workflow.tasks.values()):
+        return {"oneAtATime": True, "isRollout": True}
+    order: Document = {"oneAtATime": True} if job.one_at_a_time else {}
+    return order | ({"stepJobs": sorted(job.step_jobs)} if job.step_jobs else {})
 
 
 _cached = lru_cache(2048)(Job.parse)

@@ -64,7 +64,7 @@ class Obstacles:
             tasks = self._next_steps(run)
         elif ref and (task := self._store.get(ref.id)):
             tasks = [task]
-        text = f"it waits for the run {other} (oneAtATime)"
+        text = f"it waits for the run {other}"
         why = next(filter(None, (self._own(task) for task in tasks if task.status is Status.PENDING)), "")
         return f"{text}. About that run: {why}" if why else text
 

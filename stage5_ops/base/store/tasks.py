@@ -80,7 +80,7 @@ class StoredTask(StoredRun):
     reason = text_field("reason")
     allows_failure = mark_field("allowFailure")
     behind = text_field("behind")
-    """With `oneAtATime`: the run that it waits for, like release#41."""
+    """If runs must not overlap: the run that it waits for, like release#41."""
     cause = text_field("cause")
     error = text_field("error")
     error_ids = text_field("errorIds")

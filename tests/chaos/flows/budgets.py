@@ -12,6 +12,7 @@ from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.flows.runs import RUN_TIMEOUT
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 BUDGET, RUN_INTERVAL = 300, 8.0
@@ -30,7 +31,7 @@ class BudgetLoad(BackgroundLoad):
         self._too_large, self._cancelled = list[str](), list[str]()
 
     def start(self) -> None:
-        task = {"content": self._command, "onAgentLost": "requeue"}
+        task = {"content": self._command, **REPEATABLE}
         listing = task | {"content": f'{self._command}; seq "$PARAM_COUNT" > "$TASK_RETURN"', "returns": "lines"}
         self._put(INNER, {"count": {"type": "integer"}}, list=listing, each=task | {"forEach": {"task": "list"}})
         self._put(

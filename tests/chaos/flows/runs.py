@@ -17,6 +17,7 @@ from dts_client.jobs import Run
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 ROLLOUT, FAN_OUT, CHILD, FOLLOWER = JOBS = "rollout", "fan-out", "double", "follower"
@@ -128,7 +129,7 @@ class FlowLoad(BackgroundLoad):
         answered(lambda: self._client.put_job(job, params=params, workflow={"tasks": tasks, "notify": self._notify}))
 
     def _task(self, command: str, **fields: Any) -> dict[str, Any]:
-        return {"content": f"{self._journal.task(0.05)}; {command}", "onAgentLost": "requeue", **fields}
+        return {"content": f"{self._journal.task(0.05)}; {command}", **REPEATABLE, **fields}
 
     def _returning(self, command: str, kind: str = "json", **fields: Any) -> dict[str, Any]:
         return self._task(f'{command} > "$TASK_RETURN"', returns=kind, **fields)

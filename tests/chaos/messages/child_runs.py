@@ -8,6 +8,7 @@ from dts_client import Client
 from dts_client.jobs import Run
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 OUTER, CHILD, STEP = "fails-outside", "fails-inside", "step"
@@ -23,7 +24,7 @@ class FailingChildLoad(BackgroundLoad):
         self._client, self._journal = client, journal
 
     def start(self) -> None:
-        fails = {"content": f'{self._journal.task(0.05)}; echo "$TASK_ID is broken"; exit 3', "onAgentLost": "requeue"}
+        fails = {"content": f'{self._journal.task(0.05)}; echo "$TASK_ID is broken"; exit 3', **REPEATABLE}
         for job, step in ((CHILD, fails), (OUTER, {"job": CHILD})):
             answered(partial(self._client.put_job, job, workflow={"tasks": {STEP: step}}))
         self._run(0)

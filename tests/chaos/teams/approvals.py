@@ -8,6 +8,7 @@ from dts_client import Client, Refused, Status, Unavailable
 from dts_client.errors import NotAllowed
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import AGAIN, answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 PATIENT, URGENT, EXPIRY = "release", "hotfix", 2
@@ -38,7 +39,7 @@ class ApprovalLoad(BackgroundLoad):
         self._runs: dict[str, Decisions] = {}
 
     def start(self) -> None:
-        task = {"content": self._journal.task(0.05), "onAgentLost": "requeue"}
+        task = {"content": self._journal.task(0.05), **REPEATABLE}
         answered(lambda: self._admin.put_job(PATIENT, task=task, approval={"within": "1h"}))
         answered(lambda: self._admin.put_job(URGENT, task=task, approval={"within": f"{EXPIRY}s"}))
         # Each story at least once, however short the run is.

@@ -8,6 +8,7 @@ from dts_client import Client
 from dts_client.errors import NotAllowed
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 JOB, SECRET, MAIN = "build", "push-key", "refs/heads/main"
@@ -29,7 +30,7 @@ class HookLoad(BackgroundLoad):
     def start(self) -> None:
         answered(lambda: self._client.put_secret(SECRET, self._value, jobs=[JOB]))
         hook = {"secret": SECRET, "params": {"number": "/number"}, "only": {"/ref": MAIN}}
-        task = {"content": self._journal.task(0.05), "onAgentLost": "requeue"}
+        task = {"content": self._journal.task(0.05), **REPEATABLE}
         answered(lambda: self._client.put_job(JOB, params={"number": {"type": "integer"}}, task=task, hook=hook))
         self._deliver(0)
         super().start()

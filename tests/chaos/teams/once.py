@@ -52,7 +52,7 @@ class OnceLoad(BackgroundLoad):
     def start(self) -> None:
         self._ledger.touch()
         pay = f'echo "$PARAM_DAY $PARAM_REGION $TASK_ID" >> {self._ledger}'
-        task = {"content": self._journal.task(0.2, pay), "maxLost": 1, "onAgentLost": "requeue"}
+        task = {"content": self._journal.task(0.2, pay), "onAgentLost": "requeue"}
         params = {"day": {"type": "date", "default": "today"}, "region": {}, "batch": {"default": "all"}}
         task["notify"] = self._receiver_url
         answered(lambda: self._client.put_job(JOB, params=params, once=["day", "region"], task=task))

@@ -13,6 +13,7 @@ from dts_client.jobs import Run
 from dts_tools.lab.until import WaitTimeout, until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 JOB, FOLLOWER = "payout", "receipt"
@@ -40,7 +41,7 @@ class RepairLoad(BackgroundLoad):
         pay = (
             f'[ ! -e {self._outage} ] && echo "$TASK_SCHEDULED_AT $TASK_ID" >> {self._ledger}  # dts: ignore[variable]'
         )
-        receipt = {"content": self._journal.task(0), "onAgentLost": "requeue"}
+        receipt = {"content": self._journal.task(0), **REPEATABLE}
         payout = receipt | {"content": f"{self._journal.task(0.05)}; {pay}", "notify": self._receiver_url}
         schedule = {"every": f"{PERIOD}s", "overlap": "allow", "catchUp": "all"}
         answered(lambda: self._client.put_job(JOB, task=payout))

@@ -13,6 +13,7 @@ from dts_tools.lab.until import until
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.joined import REFUSING_SEAT
 from tests.chaos.load import answered
+from tests.chaos.repeatable import REPEATABLE
 from tests.support.journal import Journal
 
 SECRET, SHIP, ANNS_BUILD, BUILT = "ship-key", "ship", "anns-build", "the-result-of-build"
@@ -130,7 +131,7 @@ class TrustLoad(BackgroundLoad):
             self.wrong.append(f"the retry of {task_id} was approved, and is {status}")
 
     def _task(self, command: str, **fields: Any) -> dict[str, Any]:
-        return {"content": f"{self._journal.task()}; {command}", "onAgentLost": "requeue", **fields}
+        return {"content": f"{self._journal.task()}; {command}", **REPEATABLE, **fields}
 
     def _put_job(self, job_id: str, revision: int, **fields: Any) -> None:
         """With the revision, a late copy of this request can't undo the next one."""

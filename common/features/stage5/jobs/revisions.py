@@ -60,4 +60,8 @@ def _has_not_begun_in_line(run: Mapping[str, Any], read_job: Read) -> bool:
     if any(step["startedAt"] or step.get("approval") == "expired" for step in steps):
         return False
     job = read_job(run["job"]["jobId"])
-    return bool(job and job.get("oneAtATime"))
+    if not job or "oneAtATime" in job:
+        return bool(job and job["oneAtATime"])
+    tasks = job.get("workflow", {}).get("tasks", {}).values()
+    has_default = job.get("schedule") or any(task.get("onEach") for task in tasks)
+    return bool(has_default) and job.get("schedule", {}).get("overlap") != "allow"

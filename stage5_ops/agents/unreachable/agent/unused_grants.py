@@ -24,7 +24,9 @@ PATIENCE = 3.0
 """Seconds from the last request until an attempt is released. By then the leader has dispatched it again."""
 IN_DOUBT = (Answer.FENCED, Answer.STALE_STATE, Answer.FULL)
 """The refusals after which the gate may still grant the attempt, or may have granted it."""
-UNUSED = replace(failure(Reason.FENCED, "it did not start, because the permission did not reach its agent"), proof=NOT_STARTED)
+UNUSED = replace(
+    failure(Reason.FENCED, "it did not start, because the permission did not reach its agent"), proof=NOT_STARTED
+)
 
 
 class UnusedGrants(Service):
@@ -68,9 +70,7 @@ class UnusedGrants(Service):
         if unused := self._assigned.release_unknown(attempt for attempt in due if attempt not in in_flight):
             # Those that are not granted go back first, so that no late request gets them. A result ends the others.
             self._report.returned(unused)
-            self._report.finished(
-                [FinishedAttempt(attempt, UNUSED, LogChunk(attempt, 0, "")) for attempt in unused]
-            )
+            self._report.finished([FinishedAttempt(attempt, UNUSED, LogChunk(attempt, 0, "")) for attempt in unused])
         self._note([*unused, *in_flight.intersection(due)], in_doubt=())
         return next_tick(CHECK_INTERVAL)
 

@@ -6,6 +6,7 @@ local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
 local History = require 'lib.history'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
+local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
 local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
@@ -55,6 +56,7 @@ local function on_write_schedule(new)
   end
   if not new.by_owner then
     WorkIndex.note_schedule(id, spec)
+    RunOrder.follow_schedule(id, hmget(schedule, 'spec'), spec, new.overlap)
   end
   if string.find(spec, '"lateAfter"', 1, true)
     or string.find(spec, '"job"', 1, true) and redis.call('SISMEMBER', space .. 'features:used', 'lateAfter') == 1 then
@@ -74,6 +76,7 @@ local function release_schedule(schedule, id)
   WorkRecords.forget(id, 'job')
   if not owned then
     WorkIndex.forget_schedule(id)
+    RunOrder.follow_schedule(id, (hmget(schedule, 'spec')))
   end
   Pauses.forget(id, 'job')
   return not owned

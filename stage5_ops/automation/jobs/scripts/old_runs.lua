@@ -17,7 +17,10 @@ end
 -- The same for a workflow.
 local function on_remove_workflow(id)
   redis.call('UNLINK', space .. 'values:' .. id)
-  local job = hmget(space .. 'workflow:' .. id, 'job')
+  local job, line = hmget(space .. 'workflow:' .. id, 'job', 'inLine')
+  if line then
+    redis.pcall('ZREM', space .. line, id)
+  end
   if job then
     redis.pcall('ZREM', space .. 'job:' .. job .. ':runs', 'workflow:' .. id)
     redis.pcall('ZREM', space .. 'job:' .. job .. ':numbers', 'workflow:' .. id)

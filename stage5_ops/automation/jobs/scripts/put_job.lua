@@ -65,13 +65,13 @@ if admin == '1' then
   redis.call('HDEL', approvals, id)
 end
 local days_before = revision and Gaps.job_text(id)
-RunOrder.on_put_job(id, decoded(summary).oneAtATime)
 Shared.index_follower(id, hmget(job, 'summary'), summary)
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,
   'updatedAt', Time.stamp, 'updatedBy', by)
 WorkKeys.follow_definition(id)
 WorkIndex.refresh(id)
+RunOrder.follow_definition(id)
 Gaps.on_put_job(id, days_before)
 local commit = git_commit ~= '' and ',"commit":' .. cjson.encode(git_commit) or ''
 redis.call('HSET', revisions, text, spec, text .. ':about',

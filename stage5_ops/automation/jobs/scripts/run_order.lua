@@ -1,27 +1,23 @@
--- `oneAtATime`: the unfinished runs of such a job are in job:<id>:line. The run that has the turn has the score 0, and
+-- Runs that must not overlap wait in a line; run_lines.lua says in which. The run that has the turn has the score 0, and
 -- the others wait by their numbers. Their steps have the name of that run in `behind`, and `judge` holds them back.
--- A run is named by the id of its workflow, or by `task:<id>` if its job has a single task.
 local CalledOff = require 'stage5_ops.automation.jobs.scripts.called_off'
 local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
 local Groups = require 'stage5_ops.automation.jobs.flows.scripts.groups'
 local Nesting = require 'stage5_ops.base.store.scripts.nesting'
 local NewerRuns = require 'stage5_ops.automation.jobs.scripts.newer_runs'
 local Queue = require 'lib.queue'
+local RunLines = require 'stage5_ops.automation.jobs.scripts.run_lines'
 local Status = require 'lib.status'
 local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 local Time = require 'lib.time'
 local Workflows = require 'lib.workflows'
 
-local function line_of(job)
-  return space .. 'job:' .. job .. ':line'
-end
-
 local function single_task(run)
-  return string.match(run, '^task:(.*)')
+  return RunLines.single_task(run)
 end
 
 local function key_of(run)
-  return space .. (single_task(run) and run or 'workflow:' .. run)
+  return RunLines.key_of(run)
 end
 
 -- Returns the ids of a run's tasks without its items.
@@ -49,7 +45,7 @@ local function goes_on(run)
 end
 
 local function give_turn(run)
-  redis.call('ZADD', line_of(hmget(key_of(run), 'job')), 0, run)
+  redis.call('ZADD', RunLines.line_of(run), 0, run)
   redis.call('HSETNX', key_of(run), 'firstTurnAt', Time.stamp)
   for _, id in ipairs(tasks_of(run)) do
     local task = space .. 'task:' .. id
@@ -68,8 +64,8 @@ end
 -- the turn (begin_run.lua). Returns the waiting step by which to ask for that.
 local new_runs = {}
 local function step_to_begin(run)
-  local each, spec, had_turn, decisions = hmget(key_of(run), 'each', 'spec', 'firstTurnAt', 'decisions')
-  local has_choices = (each or '') ~= '' or string.find(spec or '', '"job"', 1, true)
+  local job, each, spec, had_turn, decisions = hmget(key_of(run), 'job', 'each', 'spec', 'firstTurnAt', 'decisions')
+  local has_choices = job and ((each or '') ~= '' or string.find(spec or '', '"job"', 1, true))
   if not has_choices or new_runs[run] or had_turn or decisions then
     return
   end
@@ -95,57 +91,90 @@ local function offer_turn(run)
   end
 end
 
--- Returns whether a run is the first of its line, and is about to get the turn.
+local function is_waiting(run)
+  local line = RunLines.line_of(run)
+  return line and tonumber(redis.call('ZSCORE', line, run) or 0) > 0
+end
+
+-- Returns whether a waiting run is about to get the turn: it is the first of its line, or shares the turn of the first.
 local function is_next(run)
-  local first, score = unpack(redis.call('ZRANGE', line_of(hmget(key_of(run), 'job') or ''), 0, 0, 'WITHSCORES'))
-  return first == run and tonumber(score) > 0 and not CalledOff.causes_of(run)
+  if not is_waiting(run) then
+    return false
+  end
+  local first = unpack(redis.call('ZRANGE', RunLines.line_of(run), 0, 0))
+  return (first == run or not is_waiting(first) and RunLines.share_turn(first, run)) and not CalledOff.causes_of(run)
 end
 
 -- Passes the turn on if its run has ended, and returns the first run of the line.
-local function advance(job)
+local function advance(line)
   while true do
-    local run = unpack(redis.call('ZRANGE', line_of(job), 0, 0))
-    if not run or hmget(key_of(run), 'job') == job and goes_on(run) then
-      if run and is_next(run) then
+    local run, score = unpack(redis.call('ZRANGE', line, 0, 0, 'WITHSCORES'))
+    if not run or RunLines.belongs_to(run, line) and goes_on(run) then
+      if run and tonumber(score) > 0 and is_next(run) then
         offer_turn(run)
       end
       return run
     end
-    redis.call('ZREM', line_of(job), run)
+    redis.call('ZREM', line, run)
   end
 end
 
-local function is_waiting(run)
-  local job = hmget(key_of(run), 'job')
-  return job and tonumber(redis.call('ZSCORE', line_of(job), run) or 0) > 0
+-- Puts a run that takes turns in line, unless it is there. Returns its line, or nil if it can't be chosen yet.
+local function join(run)
+  local line = RunLines.line_of(run)
+  if not (line and redis.call('ZSCORE', line, run)) then
+    line = RunLines.choose_line(run)
+  end
+  if line then
+    redis.call('ZADD', line, 'NX', hmget(key_of(run), 'jobNumber') or 1, run)
+  end
+  return line
 end
 
 -- Puts the run of a PENDING task in line, unless it is there or takes no turns. Returns whether the task has to wait.
 local function must_wait(task, run)
-  local job, number, since = hmget(key_of(run or ''), 'job', 'jobNumber', 'inLineSince')
-  if job and since then
-    redis.call('ZADD', line_of(job), 'NX', number or 1, run)
-  end
+  local line = run and hmget(key_of(run), 'inLineSince') and join(run)
   redis.call('HSETNX', task.key, 'behind', '') -- It stays empty if the run waits only for a task-manager.
-  local first = job and since and advance(job)
+  local first = line and advance(line)
+  if first and first ~= run and is_next(run) then
+    offer_turn(run)
+  end
   if not (first and is_waiting(run)) then
     redis.call('HDEL', task.key, 'behind')
     return false
   end
   if first ~= run then
-    local its_number = hmget(key_of(first), 'jobNumber')
-    redis.call('HSET', task.key, 'behind', its_number and job .. '#' .. its_number or first)
+    local job, number = hmget(key_of(first), 'job', 'jobNumber')
+    redis.call('HSET', task.key, 'behind', number and job .. '#' .. number or single_task(first) or first)
   end
   redis.call('HSET', task.key, 'waitsFor', '')
   return true
 end
 
+-- Lets the runs of a schedule without a job have the turn that are in progress when another one is retried.
+local function add_scheduled_runs(line, retried)
+  for id in string.gmatch(hmget(string.match(line, '^(.*):line$'), 'runs') or '', '%S+') do
+    local run = redis.call('EXISTS', space .. 'task:' .. id) == 1 and 'task:' .. id or id
+    if run ~= retried and goes_on(run) then
+      redis.call('ZADD', line, 'NX', 0, run)
+    end
+  end
+end
+
 -- Returns whether a run takes turns, and marks it then. A run that has been in line always returns to it, so that
 -- deleting the job ends no order.
-local function takes_turns(run)
+local function takes_turns(run, is_retry)
   local job, since = hmget(key_of(run), 'job', 'inLineSince')
-  return (since or job and hmget(space .. 'job:' .. job, 'oneAtATime'))
-    and redis.call('HSETNX', key_of(run), 'inLineSince', Time.stamp)
+  local line = not (job and since) and RunLines.wanted_line(run)
+  if line and not job then
+    -- The schedule itself keeps its runs apart, so they need a line only while one is retried.
+    if is_retry then
+      add_scheduled_runs(line, run)
+    else
+      line = redis.call('EXISTS', line) == 1
+    end
+  end
+  return (since or line) and redis.call('HSETNX', key_of(run), 'inLineSince', Time.stamp)
 end
 
 -- Returns whether a task is a whole run of its job. Of a step with `forEach`, the items are.
@@ -154,11 +183,11 @@ local function is_whole_run(task)
   return not workflow or hmget(key_of(workflow), 'job') ~= job and not string.find(plan or '', '^{"kind"')
 end
 
--- Called with each new or retried task of a job. Returns whether it has to wait for `judge`.
+-- Called with each new or retried task of a job or schedule. Returns whether it has to wait for `judge`.
 local function enter(task)
   local own = 'task:' .. task.id
-  local alone = is_whole_run(task.key) and takes_turns(own)
-  local with_run = task.workflow and not task.itemOf and takes_turns(task.workflow)
+  local alone = is_whole_run(task.key) and takes_turns(own, task.status)
+  local with_run = task.workflow and not task.itemOf and takes_turns(task.workflow, task.status)
   if not (alone or with_run) then
     return false
   end
@@ -175,16 +204,16 @@ local function enter(task)
   return with_run and must_wait(task, task.workflow) or alone
 end
 
--- Returns whether the turn of `job` can't pass on before this waiting run has ended. Jobs form no circles, but their
+-- Returns whether the turn of `line` can't pass on before this waiting run has ended. Jobs form no circles, but their
 -- runs can if they have different revisions.
-local function holds_up(run, job, seen)
+local function holds_up(run, line, seen)
   local step = single_task(run) or hmget(key_of(run), 'parent')
   for _, outer in ipairs(step and Nesting.runs_around(step) or {}) do
-    local its_job = hmget(outer.key, 'job')
-    if its_job and not seen[its_job] and redis.call('ZSCORE', line_of(its_job), outer.id) then
-      seen[its_job] = true
-      for _, waiting in ipairs(redis.call('ZRANGEBYSCORE', line_of(its_job), 1, '+inf')) do
-        if its_job == job or holds_up(waiting, job, seen) then
+    local its_line = RunLines.line_of(outer.id)
+    if its_line and not seen[its_line] and redis.call('ZSCORE', its_line, outer.id) then
+      seen[its_line] = true
+      for _, waiting in ipairs(redis.call('ZRANGEBYSCORE', its_line, 1, '+inf')) do
+        if its_line == line or holds_up(waiting, line, seen) then
           return true
         end
       end
@@ -197,7 +226,7 @@ local function hold_back(task, run)
   local causes = CalledOff.causes_of(run)
   if causes then
     return false, causes
-  elseif holds_up(run, hmget(key_of(run), 'job'), {}) then
+  elseif holds_up(run, RunLines.line_of(run), {}) then
     return false, { failure = task.id, why = 'two runs with oneAtATime wait for each other; start a new run' }
   end
   Queue.check_later(task.id, Queue.RECHECK_MS)
@@ -206,18 +235,18 @@ end
 
 -- Called when a run ends. This is only a hint: waiting steps also check by themselves.
 local function leave(run)
-  local job = hmget(key_of(run), 'job')
-  if job and redis.call('ZSCORE', line_of(job), run) and not goes_on(run) then
-    redis.call('ZREM', line_of(job), run)
-    advance(job)
+  local line = RunLines.line_of(run)
+  if line and redis.call('ZSCORE', line, run) and not goes_on(run) then
+    redis.call('ZREM', line, run)
+    advance(line)
   end
 end
 
 -- Takes a step out of the line of its own job, because it has to wait for a run that may be behind it.
 local function step_aside(task)
-  local job = hmget(task.key, 'job')
-  if redis.call('ZREM', line_of(job), 'task:' .. task.id) == 1 then
-    advance(job)
+  local line = RunLines.line_of('task:' .. task.id)
+  if redis.call('ZREM', line, 'task:' .. task.id) == 1 then
+    advance(line)
   end
 end
 
@@ -232,27 +261,47 @@ local function on_end(task)
   end
 end
 
--- Called when a job is stored. If it gets the field now, the unfinished ones of its last runs share the turn.
+-- Lets the unfinished ones of a job's last runs share the turn, because they were started under another rule.
 local LAST_RUNS = 100
-local function on_put_job(job, one_at_a_time)
-  local key = space .. 'job:' .. job
-  if not one_at_a_time then
-    redis.call('HDEL', key, 'oneAtATime')
-  elseif redis.call('HSETNX', key, 'oneAtATime', 1) == 1 then
-    for _, name in ipairs(redis.call('ZRANGE', key .. ':runs', -LAST_RUNS, -1)) do
-      local run = string.match(name, '^workflow:(.*)') or name
-      local is_open = is_whole_run(key_of(run)) and goes_on(run)
-      if is_open and single_task(run) and takes_turns(run) then
-        redis.call('HSET', key_of(run), 'linked', 1)
-      end
-      if is_open and not hmget(key_of(run), 'waitsFor') then
-        redis.call('ZADD', line_of(job), 'NX', 0, run)
-      end
+local function add_open_runs(job)
+  for _, name in ipairs(redis.call('ZRANGE', space .. 'job:' .. job .. ':runs', -LAST_RUNS, -1)) do
+    local run = string.match(name, '^workflow:(.*)') or name
+    local is_open = is_whole_run(key_of(run)) and goes_on(run)
+    if is_open and single_task(run) and takes_turns(run) then
+      redis.call('HSET', key_of(run), 'linked', 1)
+    end
+    local old_line, line = RunLines.line_of(run), is_open and RunLines.wanted_line(run)
+    if line and redis.call('ZSCORE', old_line, run) then
+      redis.call('ZADD', line, 'NX', 0, run) -- It also keeps its place in the old line.
+    elseif line and not hmget(key_of(run), 'waitsFor') and RunLines.choose_line(run) then
+      redis.call('ZADD', line, 'NX', 0, run)
     end
   end
 end
 
+-- Call it after a job was stored, or a schedule that names it was stored or deleted.
+local function follow_definition(job)
+  if RunLines.store_rule(job) then
+    add_open_runs(job)
+  end
+end
+
+-- Call it when a separate schedule changes. It had the definition `old_spec`, and has no `spec` if it is deleted.
+local function follow_schedule(id, old_spec, spec, overlap)
+  local old_job, job = decoded(old_spec).job, decoded(spec).job
+  if type(old_job) == 'string' then
+    redis.call('SREM', RunLines.schedules_key(old_job), id)
+  end
+  if type(job) == 'string' and overlap ~= 'allow' then
+    redis.call('SADD', RunLines.schedules_key(job), id)
+    follow_definition(job)
+  end
+  if type(old_job) == 'string' then
+    follow_definition(old_job)
+  end
+end
+
 return {
-  must_wait = must_wait, enter = enter, hold_back = hold_back, leave = leave, on_end = on_end, on_put_job = on_put_job,
-  is_next = is_next, give_turn = give_turn, step_aside = step_aside,
+  must_wait = must_wait, enter = enter, hold_back = hold_back, leave = leave, on_end = on_end, is_next = is_next,
+  give_turn = give_turn, step_aside = step_aside, follow_definition = follow_definition, follow_schedule = follow_schedule,
 }

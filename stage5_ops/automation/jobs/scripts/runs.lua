@@ -2,7 +2,6 @@
 -- The run of a job has the fields `job` and `jobRevision`.
 local Borders = require 'stage5_ops.automation.projects.scripts.borders'
 local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
-local Overlaps = require 'stage5_ops.automation.jobs.scripts.overlaps'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local People = require 'stage5_ops.base.store.scripts.people'
 local Time = require 'lib.time'
@@ -125,9 +124,6 @@ local function on_create(task)
   elseif number then
     redis.call('HSET', task.key, 'jobNumber', number, unpack(commit and { 'jobCommit', commit } or {}))
   end
-  if not task.workflow then
-    Overlaps.on_begin(task.job, 'task:' .. task.id)
-  end
   if task.warnings then
     Warnings.mark_job_of(task.key)
   end
@@ -155,12 +151,9 @@ local function on_create_workflow(run)
   if run.job then
     number_run(run.job, run.jobRevision, 'workflow:' .. run.id)
     Followers.link_run(run)
-    Overlaps.on_begin(run.job, 'workflow:' .. run.id)
     if hmget(run.key, 'warnings') then
       Warnings.mark_job_of(run.key)
     end
-  elseif schedule then
-    Overlaps.on_begin_without_job('workflow:' .. run.id)
   end
 end
 

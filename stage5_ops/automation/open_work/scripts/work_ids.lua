@@ -27,6 +27,11 @@ local function series_of(rules, params)
   end))
 end
 
+-- Returns a text that is equal for the runs of a job with the same parameters (JSON), also across its revisions.
+local function of_params(job, params)
+  return digest(table.concat(digests_of(WorkRules.read({ id = job, kind = 'job' }), params)))
+end
+
 local function has_any(names, params)
   for name, value in pairs(decoded(params)) do
     if names[name] and WorkRules.as_text(value, params) ~= '' then
@@ -148,4 +153,5 @@ end
 return {
   id_of = id_of, id_at = id_at, has_record = has_record, of_run = of_run, series_of = series_of, counts = counts,
   schedule_and_time = schedule_and_time, planned_at = planned_at, stands_in_for = stands_in_for, origin_of = origin_of,
+  of_params = of_params,
 }

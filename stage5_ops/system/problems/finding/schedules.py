@@ -203,7 +203,7 @@ def _behind_rate(suspect: Suspect, run: RunRef, rate: str) -> tuple[str, str]:
 
 def _behind_run(suspect: Suspect) -> tuple[str, str]:
     name = suspect.waits_for.removeprefix("run:")
-    text = "The schedule {} can't keep its times, because its run waits for the run {} (oneAtATime)."
+    text = "The schedule {} can't keep its times, because its run waits for the run {}."
     # Commands take the name of a run like an id of either kind.
     return phrase("found.behind-run", text, suspect.id, name), _give_up(RunRef("workflow", name))
 

@@ -6,21 +6,14 @@ from dataclasses import replace
 import pytest
 
 from common.domain.result import Reason
-from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.revocations import read_revocations
-from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from dts_tools.doctor.stalled_work import StalledWorkCheck
 from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage2.conftest import EPOCH
-from tests.stage5.agents.unreachable.waiting import PAST, Outage, seconds
+from tests.stage5.agents.unreachable.waiting import PAST, Outage, seconds, violated
 from tests.tools.doctor.history.notation import DAWN, DONE, LOST, NOW, ONCE, RUN, SUBMIT, task, violations_of
 
 pytestmark = pytest.mark.long
-
-
-def violated(outage: Outage) -> list[str]:
-    report = check_all_histories((outage.redis, outage.keys), CheckSettings(0), RecordPaths())
-    return [one.invariant.name for one in report.outcomes if one.count]
 
 
 def test_a_store_that_releases_an_attempt_early_is_found(outage: Outage) -> None:

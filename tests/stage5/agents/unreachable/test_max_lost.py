@@ -2,29 +2,15 @@
 
 import pytest
 
-from common.domain.result import Reason, failure, success
-from common.domain.task import Task
+from common.domain.result import success
 from common.features.stage5.fields import WAIT
 from common.features.upgrades.agents import fields_lacking
 from common.features.upgrades.versions import FIELDS, MAX_LOST
 from common.store.assign import Assignment
 from tests.stage2.conftest import EPOCH
-from tests.stage5.agents.unreachable.test_history import violated
-from tests.stage5.agents.unreachable.waiting import Outage
+from tests.stage5.agents.unreachable.waiting import WAYS, Outage, interrupt, violated
 
 pytestmark = pytest.mark.long
-
-WAYS = ("AGENT_STOPPED", "FENCED", "AGENT_LOST", "AGENT_ERROR", "no lease", "not in its heartbeat")
-
-
-def interrupt(outage: Outage, task: Task, way: str) -> None:
-    if way == "no lease":
-        outage.cut_off()
-        outage.scan()
-    elif way == "not in its heartbeat":
-        outage.store.requeue([task], "STUCK", "leader", EPOCH)
-    else:
-        outage.end(task, failure(Reason(way), "interrupted"))
 
 
 @pytest.mark.parametrize("way", WAYS)

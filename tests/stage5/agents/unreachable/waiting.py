@@ -5,15 +5,19 @@ from datetime import datetime
 from redis import Redis
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
-from common.domain.result import Result
+from common.domain.result import Reason, Result, failure
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.store.assign import Assignment
 from common.store.keys import Keys
+from dts_tools.doctor.history.checker import CheckSettings
+from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from stage2_zk.scheduler.scans.lost_agents import WAITING_RETRY_INTERVAL, LostAgentScan
 from tests.stage2.conftest import EPOCH, LeaderHarness
 
 PAST = "2001-01-01T00:00:00.000Z"
+WAYS = ("AGENT_STOPPED", "FENCED", "AGENT_LOST", "no lease", "not in its heartbeat")
+"""How a running attempt can be interrupted."""
 
 
 class Outage(LeaderHarness):
@@ -62,3 +66,18 @@ class Outage(LeaderHarness):
 
 def seconds(stamp: str) -> float:
     return datetime.fromisoformat(stamp).timestamp()
+
+
+def interrupt(outage: Outage, task: Task, way: str) -> None:
+    if way == "no lease":
+        outage.cut_off()
+        outage.scan()
+    elif way == "not in its heartbeat":
+        outage.store.requeue([task], "STUCK", "leader", EPOCH)
+    else:
+        outage.end(task, failure(Reason(way), "interrupted"))
+
+
+def violated(outage: Outage) -> list[str]:
+    report = check_all_histories((outage.redis, outage.keys), CheckSettings(0), RecordPaths())
+    return [one.invariant.name for one in report.outcomes if one.count]

@@ -150,7 +150,6 @@ STEPS = [
     Case(
         "effect.stop-after", "oneAtATime: true\n" + step("onEach: true, stopAfter: 1, «→§2»"), has(f"{STEP}.atOnce", 1)
     ),
-    Case("effect.unordered", "«→§1»\n" + step("onEach: true, atOnce: 1"), has("oneAtATime", True)),
     Case("effect.requeue", step("onEach: true, onAgentLost: «requeue→§3»"), has(f"{STEP}.onAgentLost", "fail")),
     Case(
         "effect.needs-clean-up",
@@ -253,8 +252,6 @@ ELSEWHERE = {
     "once.on-each": "stage5/automation/once/test_steps.py",
     "reference.boolean": "stage5/automation/jobs/flows/test_resolver.py",
     "repeat.advice": "stage5/automation/open_work/test_warnings.py",
-    "run-warning.overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
-    "run-warning.retry-overlap": "stage5/automation/jobs/references/test_runs_by_hand.py",
     "shell.args-append": "stage5/automation/apply/test_every_way.py",
     "shell.args-dropped": "common/executors/test_observed.py",
     "shell.args-list": "stage5/automation/apply/test_every_way.py",

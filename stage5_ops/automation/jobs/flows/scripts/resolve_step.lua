@@ -79,8 +79,9 @@ elseif outcome ~= 'soon' then
   if outcome == 'run' then
     redis.call('HDEL', task, 'unresolved')
   end
-  -- It may have given up its turn of `oneAtATime`, to wait for another run.
-  local is_behind = with_once and with_once.inLineSince and RunOrder.must_wait(with_once, 'task:' .. id)
+  -- Its line may depend on its parameters, or it may have given up its turn to wait for another run.
+  local takes_turns = outcome == 'run' and hmget(task, 'inLineSince')
+  local is_behind = takes_turns and RunOrder.must_wait({ id = id, key = task }, 'task:' .. id)
   redis.call('RPUSH', task .. ':history',
     History.entry('resolve', 'PENDING', 'PENDING', attempt, is_behind and ',"inLineAgain":true' or ''))
   if watches then

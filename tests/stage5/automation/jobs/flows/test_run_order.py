@@ -199,10 +199,10 @@ def test_runs_that_would_wait_for_each_other_end(flows: Flows) -> None:
 
 
 @pytest.mark.parametrize("deploy", [DEPLOY, DEPLOY | {"job": "machine"}, {"job": "rollout"}])
-def test_without_the_field_the_slower_release_gets_a_warning(flows: Flows, deploy: dict[str, Any]) -> None:
+def test_with_overlap_the_slower_release_gets_a_warning(flows: Flows, deploy: dict[str, Any]) -> None:
     flows.put_flow("machine", {"a": {}})
     flows.put_flow("rollout", {"a": DEPLOY})
-    flows.put_flow("release", {"build": {}, "deploy": deploy | {"needs": "build"}})
+    put_ordered(flows, {"build": {}, "deploy": deploy | {"needs": "build"}}, oneAtATime=False)
     first = flows.run("release")
     build, second = flows.backend.run(f"{first}.build"), flows.run("release")
     flows.finish_all()
@@ -216,7 +216,7 @@ def test_without_the_field_the_slower_release_gets_a_warning(flows: Flows, deplo
 
 
 def test_a_command_that_a_newer_run_overtakes_gets_the_warning(flows: Flows) -> None:
-    flows.put_flow("release", {"deploy": {"onEach": ["web1"]}})
+    put_ordered(flows, {"deploy": {"onEach": ["web1"]}}, oneAtATime=False)
     runs = [flows.run("release") for _ in range(2)]
     slow = flows.backend.run(f"{runs[0]}.deploy.0", "web1")
     next_millisecond(flows.redis)
@@ -269,9 +269,9 @@ def test_only_an_unfinished_rollout_gets_a_warning_from_a_restore(flows: Flows) 
 
 @pytest.mark.parametrize("field", [{}, {"oneAtATime": True}, {"oneAtATime": False}])
 @pytest.mark.parametrize("steps", [RELEASE, {"deploy": {"onEach": True, "limits": {"release": 1}}}])
-def test_a_rollout_that_does_not_decide_gets_advice(field: dict[str, bool], steps: dict[str, Any]) -> None:
+def test_a_rollout_needs_no_advice_and_is_stored_as_written(field: dict[str, bool], steps: dict[str, Any]) -> None:
     job = Job.of(Job.of({"workflow": workflow(steps), **field}).document())
-    assert ["oneAtATime" in mistake.message for mistake in mistakes_in(job)] == ([] if field else [True])
+    assert list(mistakes_in(job)) == []
     assert job.document().keys() == {"workflow", *field}
 
 
