@@ -96,7 +96,7 @@ def test_a_data_directory_and_its_backup(
             server.start("--private-address", f"{LOOPBACK}:{next(iter(free_ports()))}")
         if directory_format == 4:
             server.succeeds("login", server.url, "--token-file", server.data / "admin-token")
-            server.succeeds("project", "add", "shop", "--yes")
+            server.succeeds("project", "add", "shop")
         until(lambda: json.loads((server.data / "server.json").read_text())["format"] == directory_format, within=60)
         with server.client() as client:
             before = read(client, has_jobs=has_jobs)
