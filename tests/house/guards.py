@@ -457,7 +457,7 @@ GUARDS = (
     *tested_by(
         "stage5/automation/test_http_secrets.py::test_a_free_host_with_a_secret_is_refused",
         (
-            "http: a parameter that chooses who gets a secret is a warning",
+            "http: a parameter that chooses who gets a secret is refused",
             f"{AUTOMATION}/jobs/mistakes.py",
             "yield from free_hosts(path, task, parameters)",
             "pass",
