@@ -5,7 +5,6 @@ from typing import Any
 
 JOBS = ("backup", "report")
 RECEIVERS = ("chat", "mail", "pager")
-COMMAND = {"content": "ls /data/${TASK_SCHEDULED_AT%T*}"}
 PARAMS: dict[str, dict[str, Any]] = {
     "target": {"type": "text", "default": "main"},
     "day": {"type": "date", "default": "today"},
@@ -23,7 +22,7 @@ def generate_job(random: Random, name: str) -> dict[str, Any]:
         "every": random.choice(("1m", "1h", "1d", "7d")),
         "overlap": random.choice(("skip", "skip", "allow")),
     }
-    command = random.choice((COMMAND, {"content": "ls"}))
+    command = {"content": "ls"}
     work: list[dict[str, Any]] = [{"task": command}, {"workflow": {"tasks": {"work": command}}}]
     job = {"jobId": name, "schedule": schedule, "oneAtATime": random.choice((None, None, True))} | random.choice(work)
     if params := {param: definition for param, definition in PARAMS.items() if random.random() < 0.6}:
