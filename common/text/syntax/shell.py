@@ -9,7 +9,7 @@ from common.text.patterns import lazy_pattern
 from common.text.phrases import Phrase, phrase
 from common.text.syntax.containers import container_mistakes
 from common.text.syntax.ignores import Kind
-from common.text.syntax.word_lists import program_name, script_index
+from common.text.syntax.word_lists import has_later_script, program_name, script_index
 
 CHECKED = 10_000
 """How many characters of a script or variable are searched, so that long ones don't slow down a submit."""
@@ -52,7 +52,7 @@ def shell_and_script(content: str | Sequence[str]) -> tuple[str, str]:
         index = script_index(content)
         script = content[index]
         before = [program_name(word) for word in content[:index]]
-        if script.startswith("-") or not _ELSEWHERE.isdisjoint(before):
+        if script.startswith("-") or has_later_script(content) or not _ELSEWHERE.isdisjoint(before):
             return "", ""
         program = next(filter(_SHELL.fullmatch, before), "")
     return (found[1], script) if (found := _SHELL.fullmatch(program)) else ("", "")

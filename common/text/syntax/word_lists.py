@@ -71,6 +71,12 @@ def shell_script_indexes(words: Sequence[str]) -> Iterator[int]:
                 yield operand
 
 
+def has_later_script(words: Sequence[str]) -> bool:
+    """Return whether options follow a shell's -c, so that `script_index` does not find its script."""
+    index = script_index(words)
+    return bool(index) and next(shell_script_indexes(words), index) != index
+
+
 def _read_options(words: Sequence[str], index: int) -> tuple[str, int]:
     """Return the letters of a shell's options that begin at `index`, and the index of the word after them."""
     letters = ""
@@ -129,7 +135,7 @@ def shell_syntax(words: Sequence[str], variables: Container[str]) -> tuple[int, 
         return 0, found[0]
     script = script_index(words)
     # With more options after -c, or with eval, the later items are code too.
-    if script and (words[script].startswith("-") or "eval " in words[script]):
+    if script and (has_later_script(words) or words[script].startswith("-") or "eval " in words[script]):
         return None
     has_language = False
     for index, word in enumerate(words):

@@ -21,7 +21,7 @@ from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
 from common.text.syntax.expansion import COMMENT, expanded
 from common.text.syntax.ignores import Kind
-from common.text.syntax.word_lists import program_name, split_script
+from common.text.syntax.word_lists import has_later_script, program_name, split_script
 from stage5_ops.automation.jobs.field_mistakes import job_field_mistakes
 from stage5_ops.automation.jobs.follower_days import Definitions, day_mistakes
 from stage5_ops.automation.jobs.http_hosts import free_hosts
@@ -120,7 +120,7 @@ def _possible_conditions(job: Job) -> set[When]:
 
 def _of_task(path: Path, task: TaskSpec, variables: Collection[str]) -> Iterator[Mistake]:
     script, words = split_script(task.content)
-    if any(_EXPANDS_VARIABLES.fullmatch(program_name(word)) for word in words[:1]):
+    if words and (has_later_script(task.content) or _EXPANDS_VARIABLES.fullmatch(program_name(words[0]))):
         words = []
     for field, value in {"content": words, **{name: getattr(task, name, None) for name in _LITERAL_FIELDS}}.items():
         for text_path, text in _texts((*path, field), value):

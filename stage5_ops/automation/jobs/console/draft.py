@@ -63,6 +63,14 @@ class Draft:
             return line_of(self._values, tuple(path.split(".")))
         return 0
 
+    @cached_property
+    def _mistake_lines(self) -> dict[str, int]:
+        """The line of each mistake by its message. It can be inside a script."""
+        with suppress(InvalidJob):
+            mistakes = mistakes_in(Job.of(self._values))
+            return {mistake.message: mistake.line(self._values, self.text) for mistake in mistakes}
+        return {}
+
     def errors(self, message: str) -> Iterator[Finding]:
         """Split the message that refused this text into its errors."""
         if id_of(message) == "noted":
@@ -73,6 +81,8 @@ class Draft:
         elif syntax := find_phrase(message, "syntax.error"):
             place, advice = syntax.values
             yield Finding(advice, min(place.values[0], self.text.count("\n") + 1))
+        elif line := self._mistake_lines.get(message):
+            yield Finding(message, line)
         else:
             # Checks that don't have the text begin their message with the field, some after the job's id.
             yield Finding(message, max(map(self.line, message.split(": ")[:3])))

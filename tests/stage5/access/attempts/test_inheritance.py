@@ -63,7 +63,7 @@ def test_a_child_gets_no_warning_about_the_files_that_it_may_inherit(office: Off
     parent = running(office)
     task: dict[str, Any] = {"content": "ls $TASK_FILES"}
     for route, body in (("tasks", task), ("tasks:batch", {"tasks": [task]}), ("workflows", steps(a=task))):
-        assert "is set only" in str(office.do("root", "POST", route, **body))
+        assert "is set only" in str(office.call("root", "POST", route, body))
         assert "is set only" not in str(office.do(parent, "POST", route, **body))
 
 

@@ -73,6 +73,7 @@ def test_a_mistake_is_named_with_its_line(text: str, line: int, message: str) ->
         'sed "s/{{db}}/$PARAM_DB/" a.sql',
         "envsubst '$PARAM_DB' < a.sql",
         "[envsubst, $PARAM_DB]",
+        "[bash, -co, pipefail, 'dump $PARAM_DB $HOME']",
         'echo "$(psql -c "select \'$PARAM_DB\'")"',
         "awk -v db=shop '{print $db}' f; perl -e 'print $user'",
         ". ./settings; dump $DB $PARAM_FROM_SETTINGS",

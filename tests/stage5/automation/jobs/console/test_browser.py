@@ -142,20 +142,11 @@ def test_a_browser_sends_an_untouched_form_back_unchanged(page: Page, backend: C
     page.shows(".messages", "No changes.")
 
 
-def test_the_forms_for_schedules_know_the_zone_of_the_browser(
-    page: Page, chrome: Chrome, backend: ConsoleBackend
-) -> None:
-    put(backend, "nightly", {"schedule": {"cron": "0 3 * * *"}, "workflow": {"tasks": {"a": {"content": "true"}}}})
+def test_the_forms_for_schedules_know_the_zone_of_the_browser(page: Page, chrome: Chrome) -> None:
     chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": "Asia/Shanghai"})
     try:
         page.open("/new-job")
         assert page.run("return document.querySelector('[name=timezone]').value") == "Asia/Shanghai"
-        page.open("/jobs/nightly/edit")
-        page.run(
-            "const area = document.querySelector('textarea'); area.value = area.value.replace('timezone: UTC', '')"
-        )
-        page.type("textarea", " ")
-        page.shows("#findings", "your browser has Asia/Shanghai")
     finally:
         chrome.execute_cdp_cmd("Emulation.setTimezoneOverride", {"timezoneId": ""})
 

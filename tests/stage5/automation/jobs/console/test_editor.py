@@ -180,9 +180,11 @@ def test_the_form_of_a_schedule_keeps_its_job(browser: Browser, backend: Console
     assert (backend.service.schedule("nightly") or {}).items() >= (named | {"cron": "@hourly"}).items()
 
 
-def test_a_misspelt_variable_is_saved_with_a_warning(browser: Browser) -> None:
-    page = browser.followed(browser.post("/new-job", text=EXAMPLE.replace("PARAM_DAY", "PARAM_day"))).text
-    assert "Check line 8: task.content: the job does not set PARAM_day; did you mean PARAM_DAY?" in page
+def test_a_misspelt_variable_is_refused_with_its_line(browser: Browser) -> None:
+    page = browser.post("/new-job", text=EXAMPLE.replace("PARAM_DAY", "PARAM_day"))
+    assert page.status == 422
+    assert "task.content: the job does not set PARAM_day; did you mean PARAM_DAY?" in page.text
+    assert 'data-line="8"' in page.text
 
 
 @pytest.mark.parametrize(

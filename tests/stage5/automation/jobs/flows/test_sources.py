@@ -141,10 +141,10 @@ def test_a_variable_has_plain_decimals_and_the_checker_accepts_those_of_older_ru
 
 
 def test_the_api_and_the_forms_of_the_console_show_warnings(office: Nesting) -> None:
-    content, browser = 'date > "$TASK_RETURN"', office.browser("ann")
-    assert "`returns`" in office.do("ann", "POST", "workflows", tasks={"a": {"content": content}})["warnings"][0]
+    content, browser = "docker run report", office.browser("ann")
+    assert "container" in office.do("ann", "POST", "workflows", tasks={"a": {"content": content}})["warnings"][0]
     task = browser.followed(browser.post("/tasks/new", content=content))
     schedule = browser.followed(
         browser.post("/schedules/new", content=content, scheduleId="s", repeat="every", every="1h")
     )
-    assert ("is set only for" in task.text, "is set only for" in schedule.text) == (True, True)
+    assert ("ignore[container]" in task.text, "ignore[container]" in schedule.text) == (True, True)

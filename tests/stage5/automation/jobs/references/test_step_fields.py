@@ -129,7 +129,7 @@ def test_constants_arrive_as_they_are_written(system: System) -> None:
 
 def test_the_item_has_one_name() -> None:
     command = 'echo "$PARAM_ITEM" "$PARAM_HOST"'
-    for params, unset in (({}, "$PARAM_HOST"), ({"host": {"from": "item"}}, "$PARAM_ITEM")):
+    for params, unset in (({}, "PARAM_HOST"), ({"host": {"from": "item"}}, "PARAM_ITEM")):
         job = job_with(content=command, forEach=HOSTS, params=params)
         assert [mistake.written for mistake in mistakes_in(job)] == [unset]
 
@@ -189,13 +189,12 @@ def test_a_parameter_as_the_script_of_a_shell_is_refused_after_any_options(syste
         system.put_job("j", params=params, task={"content": ["sh", "-c", {"from": "flag"}, TEXT]})
 
 
-def test_a_parameter_that_another_program_may_run_gets_a_warning(system: System) -> None:
-    def is_warned(command: str) -> bool:
+def test_a_parameter_that_another_program_may_run_is_a_mistake() -> None:
+    def is_found(command: str) -> bool:
         job: dict[str, Any] = {"params": {"text": {}}, "task": {"content": [*command.split(), TEXT]}}
-        system.put_job("j", **job)
         return any("would run as a program" in mistake.why for mistake in mistakes_in(Job.of(job)))
 
     for command in ("python3 -u -c", "/usr/bin/perl -e", "sh", "bash --", "sudo", "env"):
-        assert is_warned(command), command
+        assert is_found(command), command
     for command in ("bash count.sh -c --", "flock lock grep -c --", "python3 a.py -c", "./install bash"):
-        assert not is_warned(command), command
+        assert not is_found(command), command

@@ -77,7 +77,7 @@ def test_a_run_with_yesterday_is_under_the_day_that_it_does_and_so_are_its_follo
 
 def test_a_run_without_a_date_is_under_the_day_of_its_time_in_the_zone_of_its_schedule(month: June) -> None:
     evening = NIGHTLY | {"cron": "0 22 * * *", "timezone": "America/New_York"}
-    month.nightly("export", task=READS_TIME, schedule=evening)
+    month.nightly("export", task={"content": './export "${TASK_SCHEDULED_AT:-now}"'}, schedule=evening)
     month.service.put_schedule("plain", Schedule.of(evening | {"task": READS_TIME}), ANN)
     month.backdate("plain")
     for name in ("export", "plain"):
