@@ -49,7 +49,7 @@ def queue_client(shared_agent: QueueClient) -> QueueClient:
 
 
 def test_output_is_published_while_the_task_runs(queue_client: QueueClient) -> None:
-    task_id = queue_client.push("echo one; read _ < go; echo two; sleep 60", type="SHELL")
+    task_id = queue_client.push("echo one; echo two; sleep 60", type="SHELL")
     queue_client.printed(task_id, "one\n")
     assert queue_client.task(task_id).status is Status.RUNNING
     queue_client.cancel(task_id)

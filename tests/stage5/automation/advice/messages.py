@@ -238,6 +238,7 @@ SCRIPTS = [
 CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
+    "schedule.bare-cron-line": "stage5/migrations/test_crontab_lines.py",
     "effect.many-not-undone": "stage5/automation/jobs/flows/test_unseen_failures.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
     "effect.notify-missed": "stage5/automation/field_rows/tasks.py",
