@@ -34,8 +34,14 @@ def encode_progress(update: ProgressUpdate | None) -> dict[str, Any]:
 def decode_progress(found: object) -> ProgressUpdate | None:
     """Read the field `progress`. An invalid value is ignored, so that the rest of its message is still stored."""
     match found:
-        case {"number": int(number), "text": str(text), "seconds_left": int() | None as left, "flaw": str(flaw)}:
-            has_artifacts = found.get("has_artifacts")
+        case {
+            "number": int(number),
+            "text": str(text),
+            "seconds_left": int() | None as left,
+            "flaw": str(flaw),
+            **rest,
+        }:
+            has_artifacts = rest.get("has_artifacts")
             known = has_artifacts if isinstance(has_artifacts, bool) else None
-            return ProgressUpdate(number, text, left, flaw, known, found.get("started_over") is True)
+            return ProgressUpdate(number, text, left, flaw, known, rest.get("started_over") is True)
     return None

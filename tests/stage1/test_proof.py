@@ -61,7 +61,7 @@ class DaemonizingTask:
         self._pids = directory / f"pids-{next(_NUMBERS)}"
         text, self.count = ESCAPES[escape]
         ready = f"until [ $(cat {self._pids} 2>/dev/null | wc -l) -ge {self.count} ]; do sleep 0.02; done"
-        self.content = f"{text.replace('{pids}', str(self._pids))}\n{ready}\n{then}"
+        self.content = f"{text.replace('{pids}', str(self._pids))}\n{ready}\n{then}  # dts: ignore[background]"
 
     def pids(self) -> list[int]:
         """Wait until all of them run, and are in the task's control group if it has one.

@@ -290,7 +290,7 @@ def test_a_call_that_takes_too_long_is_stopped(call: Call, tmp_path: Path) -> No
 @with_each_group_kind
 def test_a_background_process_is_ended_with_its_call(call: Call, tmp_path: Path) -> None:
     result = call("daemon", str(tmp_path / "pid")).result()
-    assert result.status is Status.SUCCESS, result.error
+    assert (result.status, "were killed: python" in result.error) == (Status.FAILED, True)
     assert not alive(pid_in(tmp_path / "pid"))
 
 

@@ -151,7 +151,7 @@ def test_it_works_without_pidfds(start: Start, tmp_path: Path, monkeypatch: pyte
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     assert start("exit 3").result().exit_code == 3
     attempt = start(f"sleep 60 & echo $! > {tmp_path}/pid; echo first")
-    assert attempt.result().status is Status.SUCCESS
+    assert attempt.result().killed_programs == ("sleep",)
     assert attempt.log == "first\n"
     assert not alive(pid_in(tmp_path / "pid"))
     assert start("sleep 60", timeout=0.1).result().reason is Reason.TIMEOUT

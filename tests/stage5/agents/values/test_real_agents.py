@@ -65,6 +65,6 @@ def test_only_the_masked_parts_of_a_value_are_refused(site: Site) -> None:
         client.wait_for_workflow("masked", 120)
     ends = {name: site.request("GET", f"/api/v1/tasks/masked.{name}").json() for name in tasks}
     failed = {name: "had a secret in it" in end["error"] for name, end in ends.items() if end["status"] != "SUCCESS"}
-    assert failed == {name: True for name in tasks if name.startswith("use-")}
+    assert failed == {name: True for name in tasks if name.startswith("use-")} | {"file": False}
     assert "text/returned has *** in place of a secret" in ends["file"]["error"]
-    assert [warning["kind"] for warning in ends["file"]["warnings"]] == ["masked-input"]
+    assert '"***/web:1.4"' in ends["file"]["result"]

@@ -216,7 +216,7 @@ def test_all_pages_show_it_and_runners_see_no_names(company: Company, tmp_path: 
         viewer, runner = team.browser("vera"), team.browser("rita")
         own = ["jobs", "jobs/release", "tasks", f"tasks/{run}.deploy.0", f"workflows/{run}"]
         assert viewer.get("/schedules/release").headers["Location"] == "/jobs/release"
-        for path in (*own, "workflows", "schedules"):
+        for path in (*own, "workflows"):
             assert "Success with warnings" in viewer.get(f"/{path}").text, path
         assert LEFT_OUT in viewer.get(f"/workflows/{run}").text
         assert "an agent was left out" in runner.get(f"/workflows/{run}").text

@@ -36,7 +36,7 @@ RELEASE: dict[str, dict[str, Any]] = {
     "install": WEB | {"params": {"version": {"task": "build"}}, "atOnce": 1, "stopAfter": 1},
     "migrate": {"needs": ["install"]},
     "restart": WEB | {"needs": ["migrate"]},
-    "undo": {"onEach": {"reached": "install"}, "when": "failure"},
+    "undo": {"onEach": {"reached": "install"}, "when": "failure", "undoes": "install"},
 }
 
 
