@@ -26,7 +26,7 @@ def rollout_job(random: Random) -> Job:
         "stopAfter": random.choice((None, 1, 2)),
     }
     check = {"content": f"run 0.05 {random.randint(0, 1)} 1", "needs": ["deploy"]}
-    undo = {"content": "run 0.05 0", "onEach": {"reached": "deploy"}, "needs": ["check"], "when": "failure"}
+    undo = {"content": "run 0.05 0", "onEach": {"reached": "deploy"}, "undoes": ["deploy"], "when": "failure"}
     steps: dict[str, Any] = {"deploy": deploy, "check": check, "undo": undo | {"atOnce": random.choice((None, 1))}}
     # A task of a job waits for its lost agent until its timeout.
     tasks = {name: step | {"timeout": 8} for name, step in steps.items()}
@@ -36,11 +36,11 @@ def rollout_job(random: Random) -> Job:
         tasks["child"] = {"job": CHILD, "needs": ["gate"]}
     elif len(failing) == 1:
         tasks["deploy"]["startWithin"] = 0.001
-        tasks["undo"] |= {"onEach": True, "undoes": ["deploy"]}
+        tasks["undo"] |= {"onEach": True}
     elif len(failing) == 2:
         tasks["deploy"]["needs"] = ["up"]
         tasks["up"] = {"content": "run 0 0", "timeout": 8}
-        tasks["down"] = tasks["up"] | {"needs": ["deploy", "check", "undo"], "when": "always", "undoes": ["up"]}
+        tasks["down"] = tasks["up"] | {"when": "always", "undoes": ["up"]}
     return Job.of({"workflow": {"tasks": tasks}, "oneAtATime": random.random() < 0.5})
 
 

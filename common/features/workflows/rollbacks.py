@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 
 from common.features.admission.mistake import Mistake, Path
+from common.features.queries.overview import AGENT_LABEL
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
 from dts_client.undo_order import Order, OrderedStep, undo_order
@@ -22,7 +23,11 @@ def _is_rollout(step: WorkflowTaskSpec) -> bool:
 
 
 def undone_steps(steps: Steps, name: str, is_rollout: IsRollout = _is_rollout) -> list[str]:
-    """Return the steps that a step undoes. A stored rollback on machines may not name them."""
+    """Return the steps that a step undoes.
+
+    A stored rollback on machines may not name them. It then undoes the nearest rollouts before it, and the steps for
+    one machine that it needs. If there is no rollout, it undoes the last steps that it needs.
+    """
     step = steps[name]
     if step.undoes is not None or step.when != "failure" or not is_rollout(step):
         return step.undoes or []
@@ -38,9 +43,14 @@ def undone_steps(steps: Steps, name: str, is_rollout: IsRollout = _is_rollout) -
 
     nearest = _reachable(needs, lambda other: () if is_work_on_machines(other) else steps[other].needs)
     if rollouts := sorted(filter(is_work_on_machines, nearest)):
-        return rollouts
+        canaries = [need for need in step.written_needs if _is_pinned_work(steps[need]) and need not in rollouts]
+        return [*canaries, *rollouts]
     earlier = _reachable([need for other in needs for need in steps[other].needs], lambda other: steps[other].needs)
     return [need for need in needs if need not in earlier]
+
+
+def _is_pinned_work(step: WorkflowTaskSpec) -> bool:
+    return step.when == "success" and AGENT_LABEL in step.labels
 
 
 def unclear_rollbacks(path: Path, steps: Steps, is_rollout: IsRollout = _is_rollout) -> Iterator[Mistake]:

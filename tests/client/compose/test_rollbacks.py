@@ -40,8 +40,7 @@ def dts(request: pytest.FixtureRequest) -> Iterator[Client]:
 
 def test_the_release_of_the_manual_succeeds_without_a_rollback(dts: Client, tmp_path: Path) -> None:
     submitted = release.run_example(tmp_path, dts)["release"]
-    assert submitted.get() is None
-    assert dts.result_of(f"{submitted.workflow}.install") == "install done"
+    assert submitted.get() == "install done"
     assert (tmp_path / "log").read_text().split() == ["migrate", "install"]
 
 
@@ -50,8 +49,9 @@ def test_the_release_of_the_manual_succeeds_without_a_rollback(dts: Client, tmp_
 )
 def test_the_release_of_the_manual_is_undone_in_reverse(dts: Client, tmp_path: Path, broken: str, ran: str) -> None:
     (tmp_path / f"broken-{broken}").touch()
-    with pytest.raises(TaskFailed, match=f"{broken} is broken"):
+    with pytest.raises(TaskFailed, match=f"{broken} is broken") as failed:
         release.run_example(tmp_path, dts)
+    dts.wait_for_workflow(failed.value.task_id.rpartition(".")[0], timeout=60)
     assert (tmp_path / "log").read_text().split() == ran.split()
 
 

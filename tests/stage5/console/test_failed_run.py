@@ -78,7 +78,6 @@ def test_a_run_is_rolled_back_if_each_needed_rollback_has_succeeded(
 
 def test_a_rollback_that_misses_the_failure_leaves_the_run_not_rolled_back(flows: Flows, browser: Browser) -> None:
     run = play(flows, RELEASE | {"revert": {"when": "failure", "undoes": "migrate", "needs": "migrate"}}, "deploy.1")
-    assert "revert was skipped, although migrate had begun" in browser.get(f"/workflows/{run}").text
     assert badges(browser, run) == ["Failed"]
 
 
@@ -102,7 +101,7 @@ def test_a_retry_ends_the_mark(flows: Flows, browser: Browser) -> None:
 
 def test_the_page_opens_if_the_rollbacks_cannot_be_read(flows: Flows, browser: Browser) -> None:
     run = play(flows, RELEASE, "deploy.1")
-    with patch("stage5_ops.automation.jobs.console.rollbacks._has_undone", side_effect=CorruptTask("damaged")):
+    with patch("stage5_ops.automation.jobs.console.rollbacks._results", side_effect=CorruptTask("damaged")):
         assert badges(browser, run) == ["Failed"]
 
 

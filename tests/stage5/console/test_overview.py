@@ -77,7 +77,7 @@ def test_a_machine_that_was_rolled_back_and_redone_has_recovered(browser: Browse
     for machine in machines:
         flows.backend.agent(machine)
     flows.put_flow("one", {"install": {}})
-    undo = {"onEach": {"reached": "deploy"}, "when": "failure"}
+    undo = {"onEach": {"reached": "deploy"}, "undoes": "deploy", "when": "failure"}
     flows.submit({"deploy": {"job": "one", "onEach": machines, "atOnce": 1, "stopAfter": 1}, "undo": undo})
     flows.finish(flows.ready()[0], ok=False)
     flows.finish_all()

@@ -26,7 +26,7 @@ STEPS = {
     "build": BUILD,
     "install": INSTALL | WEB,
     "deploy": {"job": "machine", "needs": "install", "atOnce": [1, "25%"]} | WEB,
-    "rollback": {"content": "true", "onEach": {"reached": "deploy"}, "when": "failure"},
+    "rollback": {"content": "true", "onEach": {"reached": "deploy"}, "undoes": "deploy", "when": "failure"},
 }
 MACHINE = {"workflow": {"tasks": {"drain": {"content": "true", "labels": {"role": "balancer"}}}}}
 RELEASE = {"description": OWN, "approval": True, "workflow": {"tasks": STEPS}}

@@ -37,6 +37,11 @@ local function steps_before(needs, workflow)
     end
     -- A step that needs no work is the fallback of another rollback.
     add_nearest_rollouts(rollouts, needed[1] and needs or '[]', workflow, {})
+    for _, id in ipairs(rollouts[1] and decoded(needs) or {}) do
+      if is_work(id) and decoded(hmget(space .. 'task:' .. id, 'labels'))['dts.agent'] then
+        add_step(rollouts, id, workflow)
+      end
+    end
     known[needs] = table.concat(rollouts[1] and rollouts or needed, ' ')
   end
   return known[needs]

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from tests.stage5.access.trust.office import HOURLY, PLAIN, SHIP, Office
+from tests.support.mistakes import by_older_release
 
 pytestmark = pytest.mark.long
 
@@ -78,20 +79,21 @@ def test_the_unchanged_file_of_an_older_release_keeps_its_trusted_revision(
     strict: Office, name: dict[str, Any], deploy: dict[str, Any]
 ) -> None:
     # This is what 0.21.1 stored for the file below.
-    apply(strict, "root", release(["deploy", "build"], name, deploy))
+    with by_older_release():
+        apply(strict, "root", release(["deploy", "build"], name, deploy))
     file = release(["deploy"], name, deploy)
 
     kept = apply(strict, "ann", file)
 
     assert (kept["changes"], kept["unchanged"], placement(kept)) == ([], 1, [])
     assert any("it keeps its trusted revision" in warning for warning in kept["warnings"])
-    # An admin loses nothing by a new revision, in which a failed build starts no rollback.
-    (change,) = apply(strict, "root", file)["changes"]
-    assert [field["field"] for field in change["fields"]] == ["workflow.tasks.undo.needs"]
-    assert apply(strict, "ann", file)["warnings"] == []
+    # For an admin it would be a new revision.
+    files = [{"name": "a.json", "text": json.dumps(file)}]
+    assert "must say what it undoes" in strict.refused("root", "POST", "apply", source="ops", files=files)
 
 
 def test_another_edit_beside_the_needs_is_a_change(strict: Office) -> None:
-    apply(strict, "root", release(["deploy", "build"], {"jobId": "release"}))
-    edited = apply(strict, "ann", release(["deploy"], {"jobId": "release"}, {"content": "./other"}))
+    with by_older_release():
+        apply(strict, "root", release(["deploy", "build"], {"jobId": "release"}))
+        edited = apply(strict, "ann", release(["deploy"], {"jobId": "release"}, {"content": "./other"}))
     assert len(edited["changes"]) == len(placement(edited)) == 1

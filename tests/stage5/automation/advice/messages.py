@@ -166,19 +166,11 @@ STEPS = [
     Case("reference.no-value", step("params: {p: {task: a}}", "«→§1»"), has("workflow.tasks.a.returns", "json")),
     Case(
         "reference.reached-when",
-        "oneAtATime: true\n" + step("onEach: {reached: a}, «→§1»", "onEach: true"),
+        "oneAtATime: true\n" + step("onEach: {reached: a}, «→§1», undoes: []", "onEach: true"),
         has(f"{STEP}.when", "failure"),
     ),
     Case("reference.undoes-when", step("undoes: a, «→§1»"), has(f"{STEP}.when", "failure")),
     Case("reference.undoes-when", step("undoes: a, «→§2»"), has(f"{STEP}.when", "always")),
-    *(
-        Case(
-            "effect.early-clean-up",
-            step(f"when: always, undoes: a, «→{line}»") + "    c: {content: date, needs: a}",
-            has(f"{STEP}.needs", needs),
-        )
-        for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
-    ),
     Case(
         "reference.undoes-reached",
         "oneAtATime: true\n"
@@ -187,28 +179,11 @@ STEPS = [
         has(f"{STEP}.undoes", ["c", "a"]),
     ),
     Case(
-        "undoes.write",
+        "effect.unclear-rollback",
         "oneAtATime: true\n"
         + step("when: failure, onEach: true, needs: [c, a], «→§1»", "onEach: true, needs: c")
         + "    c: {content: date}",
         has(f"{STEP}.undoes", ["a"]),
-    ),
-    *(
-        Case(
-            "effect.unseen-failure",
-            step(f"when: failure, undoes: a, «→{line}»") + "    c: {content: date, needs: a}",
-            has(f"{STEP}.needs", needs),
-        )
-        for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
-    ),
-    *(
-        Case(
-            "effect.not-undone",
-            step(f"when: failure, undoes: a, «→{line}»")
-            + "    c: {content: date}\n    d: {content: date, when: failure, undoes: c, needs: a}",
-            has(f"{STEP}.needs", needs),
-        )
-        for line, needs in (("§1", ["c", "a"]), ("§2", ["a"]))
     ),
     Case("workflow.job-labels", "workflow: {tasks: {b: {job: j, labels: {a: b}, «→§2»}}}", has(f"{STEP}.onEach", True)),
 ]
@@ -239,7 +214,6 @@ CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
     "schedule.bare-cron-line": "stage5/migrations/test_crontab_lines.py",
-    "effect.many-not-undone": "stage5/automation/jobs/flows/test_unseen_failures.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
     "effect.notify-missed": "stage5/automation/field_rows/tasks.py",
     "effect.null-timeout": "stage5/automation/apply/test_assumed.py",

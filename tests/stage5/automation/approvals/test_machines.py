@@ -17,7 +17,7 @@ fleet, pytestmark = test_job_on_each.fleet, pytest.mark.long
 STEPS: dict[str, Any] = {"a": {}, "b": {"needs": ["a"]}}
 RELEASE: dict[str, Any] = {
     "go": test_job_on_each.EACH | {"atOnce": 1, "stopAfter": 1},
-    "undo": {"onEach": {"reached": "go"}, "when": "failure"},
+    "undo": {"onEach": {"reached": "go"}, "undoes": "go", "when": "failure"},
 }
 
 
@@ -61,7 +61,9 @@ def test_a_request_warns_of_a_machine_that_is_left_out(fleet: Fleet, capsys: Any
 @pytest.mark.parametrize("whole", [False, True])
 def test_two_people_repeat_a_release_that_was_rolled_back(fleet: Fleet, whole: bool) -> None:
     go = test_job_on_each.EACH | {"atOnce": [1, "25%"], "stopAfter": 1, "approval": not whole}
-    fleet.flow("release", {"go": go, "undo": {"onEach": {"reached": "go"}, "when": "failure"}}, approval=whole)
+    fleet.flow(
+        "release", {"go": go, "undo": {"onEach": {"reached": "go"}, "undoes": "go", "when": "failure"}}, approval=whole
+    )
     run = fleet.start("release")
 
     for approver in ("bob", "ann", "bob", "ann"):

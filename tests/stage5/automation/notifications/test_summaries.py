@@ -104,7 +104,7 @@ def test_mail_gets_a_summary_and_a_webhook_each_event(harness: NotificationHarne
 
 
 def test_a_summary_groups_by_cause_and_keeps_a_skipped_rollback() -> None:
-    skipped = "undo was skipped, although deploy had begun"
+    skipped = "undo has `when: failure`, but did not run"
     release = {"run": "release#1", "error": f"failed: deploy. {skipped}", "stepError": "exit code 2"}
     bodies = [
         webhook_body("task", "failed", AT, {"run": "pay#1", "error": "exit code 1", "lastLine": "02:00 no db"}),

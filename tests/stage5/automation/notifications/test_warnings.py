@@ -93,7 +93,7 @@ def test_only_machines_that_should_have_run_it_are_named(company: Company) -> No
             "agents:seen", name, json.dumps({"at": "2020-01-01T00:00:00.000Z", "labels": '{"role":"db"}'})
         )
     each = {"onEach": True, "labels": {"role": "db"}}
-    company.put("release", workflow=steps(deploy=each, undo=each | {"needs": ["deploy"], "when": "failure"}))
+    company.put("release", workflow=steps(deploy=each, undo=each | {"undoes": ["deploy"], "when": "failure"}))
     run = company.start("release")
     assert company.messages(run) == [ADVISED.format(run).replace("web2", name) for name in ("joined", "off")]
 
@@ -255,24 +255,3 @@ def test_a_deleted_run_does_not_turn_green(company: Company, result: Result, job
     assert RunReader(company.store).page("release", 1).runs[0].warnings
     cell = result_of(company.schedules.schedules(1)[0][0])
     assert cell.text == ("SUCCESS with warnings" if result.warnings else "FAILED")
-
-
-def test_the_message_of_a_failure_names_a_rollback_that_had_nothing_to_undo(company: Company) -> None:
-    workflow = steps(deploy={}, undo={"needs": ["deploy"], "when": "failure"})
-    company.put("release", workflow=workflow | {"notify": OPS})
-    run = company.start("release")
-    company.ends(company.run(f"{run}.deploy"), failure(Reason.SPAWN_ERROR, "no such directory"))
-    company.work()
-    assert company.sent() == [("workflow.failed", OPS)]
-    assert company.body["data"]["error"].startswith("failed: deploy. undo ran although none of the work")
-
-
-def test_the_message_of_a_failure_names_a_skipped_rollback(company: Company) -> None:
-    deploy = {"needs": ["stop"], "onEach": True}
-    workflow = steps(stop={}, deploy=deploy, undo={"needs": ["deploy"], "when": "failure", "onEach": True})
-    company.put("release", workflow=workflow | {"notify": OPS})
-    run = company.start("release")
-    company.ends(company.run(f"{run}.stop"), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
-    company.work()
-    assert company.sent() == [("workflow.failed", OPS)]
-    assert company.body["data"]["error"].startswith("failed: stop. undo was skipped, although stop had begun")

@@ -199,7 +199,7 @@ def test_work_that_was_undone_is_neither_repeated_nor_green(pay: Payouts, when: 
     pay.finish("w.check", ok=False)
     pay.finish("w.refund")
     pay.retry()
-    assert pay.ready() == (["w.refund"] if when == "always" else [])
+    assert pay.ready() == []
     status, error = pay.end("w.pay")
     assert status is Status.FAILED
     assert "w.refund has undone it" in error

@@ -51,7 +51,11 @@ def test_that_also_holds_if_undoes_was_added_after_the_run(office: Pipelines, is
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("fields", "start", "warns"),
-    [({"undoes": "convert"}, "mail", False), ({"undoes": "convert"}, "publish", True), ({}, "mail", True)],
+    [
+        ({"undoes": "convert"}, "mail", False),
+        ({"undoes": "convert", "needs": "convert, load"}, "publish", True),
+        ({}, "mail", True),
+    ],
 )
 def test_a_step_after_a_clean_up_with_undoes_starts_without_a_warning(
     office: Pipelines, fields: dict[str, str], start: str, warns: bool
@@ -62,14 +66,10 @@ def test_a_step_after_a_clean_up_with_undoes_starts_without_a_warning(
 
 
 @pytest.mark.long
-def test_a_reused_step_is_rolled_back_and_a_retry_says_that_it_stays_undone(office: Pipelines) -> None:
+def test_a_reused_step_is_rolled_back_and_must_then_run_again(office: Pipelines) -> None:
     old = office.ended(ETL | {"back": {"undoes": "convert", "needs": "load", "when": "failure"}})
     new = office.again(old, "load")
     assert office.play(new, "load") == ["load", "back"]
-    office.do("ann", "POST", f"workflows/{new}/retry")
-    assert office.play(new) == ["load"]
-    (warning,) = office.get(f"workflows/{new}")["warnings"]
-    assert warning["message"].startswith("back has undone convert, whose result comes from an earlier run")
     assert "back has undone convert" in office.why_not(new, "load")
 
 

@@ -180,7 +180,7 @@ def test_a_step_that_succeeded_gets_the_new_files_when_it_runs_again(server: Any
     server.store.drain("late", "root")
     steps: dict[str, Any] = {"go": TASK | {"onEach": True}, "check": TASK | {"needs": ["go"]}}
     if rolled_back:
-        steps["undo"] = TASK | {"onEach": {"reached": "go"}, "needs": ["check"], "when": "failure"}
+        steps["undo"] = TASK | {"onEach": {"reached": "go"}, "undoes": "go", "needs": ["check"], "when": "failure"}
     server.do(OPERATOR, "POST", "workflows", workflowId="w", tasks=steps)
     for name in ("go.0", "check", "undo.0")[: len(steps)]:
         server.lead()

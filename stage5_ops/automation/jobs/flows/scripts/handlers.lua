@@ -5,6 +5,7 @@ local Beginnings = require 'stage5_ops.automation.jobs.flows.scripts.beginnings'
 local Rollbacks = require 'stage5_ops.automation.reruns.scripts.rollbacks'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
+local Workflows = require 'lib.workflows'
 
 -- Returns whether a task has begun since a time among those that a field `needs` leads to. A handler that has succeeded
 -- does not count. Machines have the same field, so it is examined once.
@@ -43,12 +44,23 @@ local function has_work_to_undo(steps, workflow, since)
   return answers[question]
 end
 
--- Returns whether an alarm follows a retry in which nothing before it has begun.
-local function follows_idle_retry(task)
-  local parent = hmget(space .. 'workflow:' .. task.workflow, 'parent')
+-- Returns a field `needs` with all tasks of a run.
+local function all_tasks(workflow)
+  local ids = {}
+  for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
+    ids[#ids + 1] = workflow .. '.' .. name
+  end
+  return cjson.encode(ids)
+end
+
+-- Returns whether a handler follows a retry in which nothing before it has begun, as when nobody has approved that retry.
+-- A rollback comes after all work of its run.
+local function follows_idle_retry(task, is_rollback)
+  local parent, since = hmget(space .. 'workflow:' .. task.workflow, 'parent'), task.undoesSince or ''
   -- A retry can also start a new child run, whose tasks have no mark.
   local is_repeated = parent and tonumber(hmget(space .. 'task:' .. parent, 'attempt') or 0) > 1
-  return (task.undoesSince or is_repeated) and not anything_began(task.needs, task.undoesSince or '')
+  return (task.undoesSince or is_repeated) and not anything_began(task.needs, since)
+    and not (is_rollback and anything_began(all_tasks(task.workflow), since))
 end
 
 -- A skipped clean-up passes on how its needs have ended. A rollback must not, or it would stop those behind it.
@@ -63,15 +75,13 @@ local function check(task, causes)
   redis.call('HSETNX', task.key, 'checkedSince', Time.stamp) -- For the history checker.
   local undone = Rollbacks.undone_steps(task.key)
   local undone_at, approval = hmget(task.key, 'undoneAt', 'approval')
-  if task.when == 'failure' and not undone and follows_idle_retry(task) then
-    return { why = 'nothing has begun since the retry' }
-  elseif task.reached and not Beginnings.began_since(space .. 'task:' .. task.reached, undone and undone_at or '') then
+  if task.reached and not Beginnings.began_since(space .. 'task:' .. task.reached, undone and undone_at or '') then
     return { ok = task.reached, why = '%s never began' }
   elseif undone and not task.reached and not has_work_to_undo(undone, task.workflow, undone_at or '') then
     return nothing_began(task, causes)
-  elseif undone then
-    return task.when == 'failure' and causes.stopped
-  elseif task.when == 'always' and not task.reached and (causes.failure or causes.cancel) then
+  elseif task.when == 'failure' then
+    return follows_idle_retry(task, undone) and { why = 'nothing has begun since the retry' } or causes.stopped
+  elseif task.when == 'always' and not (undone or task.reached) and (causes.failure or causes.cancel) then
     local would_ask = causes.cancel and task.unapproved and not decoded(approval).state
     local is_costly = would_ask or Beginnings.is_rollout(task.id, task.workflow)
     return is_costly and not anything_began(task.needs, undone_at or '') and nothing_began(task, causes)

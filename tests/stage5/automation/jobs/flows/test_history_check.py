@@ -75,7 +75,8 @@ REDONE, FOLLOWS = "30 retry SUCCESS PENDING 1 follows=w.undo.0", "30 retry SUCCE
     ],
 )
 def test_a_rollback_matches_its_rollout(rollout: list[str], rollback: list[str], expected: list[str]) -> None:
-    undo = task(*rollback, task_id="w.undo.0", workflow="w", reached="w.a.0", when="failure", needs=("w.a.0", "w.a.1"))
+    fields: dict[str, Any] = {"reached": "w.a.0", "undoes": "a", "when": "failure", "needs": ("w.a.0", "w.a.1")}
+    undo = task(*rollback, task_id="w.undo.0", workflow="w", **fields)
     found = violations_of(task(*rollout, task_id="w.a.0", workflow="w"), undo)
     assert [text.split()[0] for text in found if text.startswith("I4")] == expected
 

@@ -200,6 +200,16 @@ def test_a_failure_beside_a_rejected_step_is_rolled_back(ledger: Ledger) -> None
 
 
 @pytest.mark.long
+def test_after_a_cancel_the_rollbacks_can_be_started_by_hand(ledger: Ledger) -> None:
+    ledger.start(RELEASE | {"docs": {"approval": True}})
+    assert ledger.play("deploy") == "migrate deploy"
+    ledger.flows.service.cancel_workflow(ledger.run, ANN)
+    assert ledger.play() == ""
+    ledger.flows.service.retry([f"{ledger.run}.undeploy"], ANN)
+    assert ledger.play() == "undeploy unmigrate"
+
+
+@pytest.mark.long
 def test_a_cancelled_rollback_stops_those_behind_it(ledger: Ledger) -> None:
     ledger.start(RELEASE)
     ledger.flows.service.cancel([f"{ledger.run}.undeploy"], ANN)

@@ -33,8 +33,6 @@ class Round:
     begun: set[str] = field(default_factory=set)
     work_has_failed: bool = False
     """A step has failed that is no handler."""
-    undo_was_skipped: bool = False
-    """On all its machines."""
 
 
 @dataclass(eq=False)
@@ -181,28 +179,22 @@ class ReleaseModel:
             assert _names(warnings, "older-revision", "deploy"), "a run begins with an older revision without a warning"
         for machine in release.downgraded:
             assert _names(warnings, "newer-run", machine), "a machine gets an older version without a warning"
-        if _names(warnings, "rollback-skipped", "undo"):
-            assert self._work_to_undo(release.begun), "a run in which nothing began warns of its skipped rollback"
-            assert status is not Status.SUCCESS, "a green run warns of its skipped rollback"
         if status is Status.SUCCESS:
             assert "deploy" in release.begun, "a run succeeds without its work"
             if self.shape.deploy == "each":
                 self._check_machines(release, warnings)
         elif release.round.work_has_failed and not release.round.disturbed:
-            self._check_failure(release, warnings)
-
-    def _work_to_undo(self, begun: set[str]) -> set[str]:
-        return begun.intersection(self.shape.undoes) if self.shape.undoes else begun.difference(HANDLERS)
+            self._check_failure(release)
 
     def _check_machines(self, release: Release, warnings: list[str]) -> None:
         known = {machine for world in release.worlds for machine in world.machines} | release.added
-        done = release.installed | {machine for machine in known if _names(warnings, "rolled-back", machine)}
+        done = release.installed
         worlds = [world for world in release.worlds if (world.machines - world.off) | release.added == done]
         assert worlds, "a green run has not installed on the machines of its beginning"
         left_out = {machine for machine in known if _names(warnings, "agent-left-out", machine)}
         assert any(world.machines - done == left_out for world in worlds), "the warnings of left-out machines are wrong"
 
-    def _check_failure(self, release: Release, warnings: list[str]) -> None:
+    def _check_failure(self, release: Release) -> None:
         begun = release.round.begun
         undo = self.shape.undo
         if undo == "reached" and "deploy" in begun and not release.to_undo - (self.world.machines - self.world.off):
@@ -211,14 +203,10 @@ class ReleaseModel:
         named = set(self.shape.undoes) or named
         if (undo == "each" or self.shape.undoes) and undo != "reached" and named & begun and not release.round.is_retry:
             assert "undo" in begun, "a failed canary or deploy is not rolled back"
-        if release.round.undo_was_skipped and self._work_to_undo(begun):
-            assert _names(warnings, "rollback-skipped", "undo"), "a rollback is skipped without a warning"
         may_run = release.round.had_turn and (release.approved or self.shape.approval != "job")
         is_alarm = undo == "single" and not self.shape.undoes
         if is_alarm and may_run and not (release.round.is_retry or release.round.gave_up_in_line):
             assert "undo" in begun, "an alarm does not run after a first failure"
-            if not begun.difference(HANDLERS):
-                assert any("begun" in text for text in warnings), "an alarm lacks the warning that nothing had begun"
 
 
 def _names(warnings: list[str], kind: str, machine: str) -> bool:

@@ -44,7 +44,11 @@ class ReleaseStory(Story):
         self.parents: dict[str, str] = {}
 
     def generate_shape(self) -> Shape:
-        return Shape.generate(self.random)
+        shape = Shape.generate(self.random)
+        if shape.undo not in ("each", "reached"):
+            return shape
+        with_staging = shape.staging and shape.undo == "each" and shape.undo_needs_all
+        return replace(shape, undoes=("staging", "deploy") if with_staging else ("deploy",))
 
     def play(self) -> None:
         self.lines.append(str(self.shape))
@@ -126,7 +130,6 @@ class ReleaseStory(Story):
                 self.green.add(release.id)
             failed = {step for run, step in map(self.locate, cluster.tasks(Status.FAILED)) if run is release}
             release.round.work_has_failed = bool(failed.difference(HANDLERS))
-            release.round.undo_was_skipped = self.is_undo_skipped(release)
             self.model.run_ends(release, status, cluster.warnings(release.id))
         self.model.pass_turn()
         working = {release for release, step in left if step not in HANDLERS or step in release.round.retried_steps}
@@ -135,10 +138,6 @@ class ReleaseStory(Story):
                 release.round.gave_up_in_line = True
         for task_id in self.requests:
             self.model.asks(*self.locate(task_id))
-
-    def is_undo_skipped(self, release: Release) -> bool:
-        run = self.cluster.service.workflow(release.id) or {}
-        return {task["skipped"] for task in run.get("tasks", ()) if task["name"].startswith("undo")} == {True}
 
     def find_new_runs(self) -> None:
         cluster = self.cluster
@@ -288,7 +287,7 @@ class NeglectedReleaseStory(ReleaseStory):
 
 
 class DeclaredReleaseStory(ReleaseStory):
-    """Its rollback says which steps it undoes."""
+    """It has a rollback, and never only an alarm."""
 
     def generate_shape(self) -> Shape:
         shape = super().generate_shape()

@@ -302,7 +302,7 @@ def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fl
 @pytest.mark.long
 def test_a_rollback_with_a_job_stays_on_its_machine_too(fleet: Fleet) -> None:
     fleet.flow("undo", {"a": PLAIN | {"labels": WEB}})
-    back = {"job": "undo", "onEach": {"reached": "go"}, "when": "failure"}
+    back = {"job": "undo", "onEach": {"reached": "go"}, "undoes": "go", "when": "failure"}
     fleet.flow("release", {"go": EACH | {"atOnce": 1, "stopAfter": 1}, "back": back})
     run = fleet.start("release")
     fleet.work(fleet.child(f"{run}.go.0") + ".a", ok=False)
@@ -324,7 +324,7 @@ def test_the_retry_of_one_machine_does_not_hide_the_commands_of_the_others(fleet
 @pytest.mark.long
 @pytest.mark.parametrize("each", [{"onEach": True, "requireAll": True}, {"onEach": ["web1", "web2"]}], ids=str)
 def test_a_job_with_its_own_on_each_stays_on_the_machine_with_its_rollback(fleet: Fleet, each: Any) -> None:
-    undo = {"onEach": {"reached": "a"}, "when": "failure"}
+    undo = {"onEach": {"reached": "a"}, "undoes": "a", "when": "failure"}
     fleet.flow("restart", {"a": each | {"labels": WEB, "atOnce": [1, "25%"]}, "undo": undo})
     fleet.flow("machine", {"in": EACH | {"job": "restart"}})
     child = fleet.child(fleet.child(f"{fleet.release(onEach=['web2'])}.go.0") + ".in.0")

@@ -59,14 +59,14 @@ def test_the_release_stops_at_a_broken_machine_rolls_back_and_goes_on_after_a_re
         assert installs == [f"installed shop-1.4.2.tar.gz on web{number}\n" for number in (1, 2, 3)]
 
 
-def test_the_retry_of_an_old_release_warns_of_the_newer_one_and_of_its_rollback(tmp_path: Path) -> None:
+def test_the_retry_of_an_old_release_warns_of_the_newer_one(tmp_path: Path) -> None:
     (tmp_path / "job.yaml").write_text(f"""
 jobId: release
 workflow:
   tasks:
     install: {{content: date, onEach: [web1]}}
     check: {{content: test -e {tmp_path}/mended, needs: install}}
-    undo: {{content: date, onEach: [web1], needs: check, when: failure}}
+    undo: {{content: date, onEach: [web1], undoes: install, when: failure}}
 """)
     with Site(tmp_path) as site:
         site.start()
@@ -76,5 +76,4 @@ workflow:
         (tmp_path / "mended").touch()
         site.dts("run", "release", "--wait").check_returncode()
         said = site.dts("workflow", "retry", "release#1").stderr
-    assert "Warning: undo ran on web1" in said
     assert "Warning: the newer run release#2 has reached" in said

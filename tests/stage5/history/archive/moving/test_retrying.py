@@ -10,7 +10,7 @@ from common.domain.errors import Unavailable
 from common.domain.progress import ProgressUpdate
 from common.domain.result import exit_result
 from common.domain.status import Answer, Status
-from common.features.upgrades.versions import STAGE_5_FEATURES
+from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job
@@ -70,16 +70,28 @@ def test_a_workflow_comes_back_whole(world: World, timing: Timing) -> None:
 
 @pytest.mark.long
 @STATES
-@pytest.mark.parametrize(("each", "expected"), [({"reached": "a"}, "PENDING"), (True, "SUCCESS")])
-def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, each: object, expected: str) -> None:
-    world.plain.announce("manager", STAGE_5_FEATURES, 600)
-    undo = {"onEach": each, "needs": ["c"], "when": "failure"}
+@pytest.mark.parametrize(("undoes", "expected"), [(["a"], "PENDING"), ([], "SUCCESS")])
+def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, undoes: object, expected: str) -> None:
+    world.plain.announce("manager", [*STAGE_5_FEATURES, *FEATURES], 600)
+    undo = {"onEach": {"reached": "a"}, "undoes": undoes, "needs": ["c"], "when": "failure"}
     world.workflow("w", a={"onEach": True}, b={"needs": ["a"]}, c={"needs": ["b"]}, undo=undo, last={"needs": ["undo"]})
     for name in ("a.0", "b", "c", "undo.0", "last"):
         world.run(f"w.{name}", LONG, fails=name == "c")
     world.settle(timing)
     assert world.store.retry(["w.c"], "ann") == [Answer.OK]
     assert {world.status(f"w.{name}") for name in ("a.0", "b", "last")} == {expected}
+
+
+@pytest.mark.long
+@STATES
+def test_a_rollback_comes_back_with_a_step_that_it_has_only_waited_for(world: World, timing: Timing) -> None:
+    world.plain.announce("manager", [*STAGE_5_FEATURES, *FEATURES], 600)
+    world.workflow("w", hotel={}, flight={}, cancel={"when": "failure", "undoes": ["hotel"]})
+    for name in ("hotel", "flight", "cancel"):
+        world.run(f"w.{name}", LONG, fails=name == "flight")
+    world.settle(timing)
+    assert world.store.retry(["w.flight"], "ann") == [Answer.OK]
+    assert {world.status(f"w.{name}") for name in ("hotel", "flight", "cancel")} == {"PENDING"}
 
 
 @pytest.mark.long
