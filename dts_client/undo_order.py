@@ -13,7 +13,7 @@ from collections import defaultdict
 from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
 from functools import reduce
 from graphlib import TopologicalSorter
-from operator import or_
+from operator import and_, or_
 from typing import Any, NamedTuple
 
 WORK = "#work"
@@ -151,13 +151,20 @@ class _LaterSteps:
         self._path: list[_StepSet] = [0]
         """For each depth of the search, the steps that are on its path up to there."""
         self._gathered: dict[tuple[str, bool], _Gathered] = {}
-        self._leads_to_members = set(members)
+        self._peers: dict[tuple[object, ...], _StepSet] = defaultdict(int)
+        """The steps of each `_duty`. They don't wait for each other."""
+        self._awaited_by_all: dict[str, _StepSet] = {}
+        """For each step with members at it or after it: the steps that all those members wait for."""
         for name in reversed(graph.sorted_steps):
-            if name in self._leads_to_members:
-                self._leads_to_members.update(graph.steps[name].needs)
+            sets = [self._ancestors[member] for member in members.get(name, ())]
+            sets += [self._awaited_by_all[later] for later in graph.needed_by[name] if later in self._awaited_by_all]
+            if sets:
+                self._awaited_by_all[name] = reduce(and_, sets)
 
     def add_to(self, names: Sequence[str]) -> None:
         self._waiting = set(names)
+        for name in names:
+            self._peers[_duty(self._graph.steps[name])] |= self._graph.bit[name]
         for name in names:
             _run(self._visit(name))
 
@@ -170,14 +177,16 @@ class _LaterSteps:
         self._path.append(self._path[-1] | graph.bit.get(node, 0))
         for other in graph.waits_of(node):
             yield self._visit(other)
-        for undone in graph.steps[node].undoes if node in self._waiting else ():
-            later = yield self._gather(undone, with_own=False)
-            graph.order[node] += [other for other in later.nodes if other not in graph.order[node]]
+        if node in self._waiting:
+            self._path[-1] |= self._peers[_duty(graph.steps[node])]
+            for undone in graph.steps[node].undoes:
+                later = yield self._gather(undone, with_own=False)
+                graph.order[node] += [other for other in later.nodes if other not in graph.order[node]]
         self._path.pop()
 
     def _gather(self, step: str, *, with_own: bool) -> _Call:
         """Return a node for the members of the steps after this one, and optionally for its own members."""
-        if with_own and (blockers := self._blockers(step)):
+        if with_own and (blockers := self._blockers(self._awaited_by_all[step])):
             return _Gathered([], blockers)
         known = self._gathered.get((step, with_own))
         if known and not known.blockers & ~self._path[-1]:
@@ -185,12 +194,12 @@ class _LaterSteps:
         parts: list[_Gathered] = []
         if with_own:
             for member in self._members.get(step, ()):
-                if not (blockers := self._blockers(member)):
+                if not (blockers := self._blockers(self._ancestors[member])):
                     yield self._visit(member)
                 parts.append(_Gathered([] if blockers else [member], blockers))
             parts.append((yield self._gather(step, with_own=False)))
         else:
-            for later in filter(self._leads_to_members.__contains__, self._graph.needed_by[step]):
+            for later in filter(self._awaited_by_all.__contains__, self._graph.needed_by[step]):
                 parts.append((yield self._gather(later, with_own=True)))  # noqa: PERF401 - a comprehension can't yield
         self._gathered[step, with_own] = self._joined(parts)
         return self._gathered[step, with_own]
@@ -204,10 +213,14 @@ class _LaterSteps:
             nodes = [junction]
         return _Gathered(nodes, reduce(or_, (part.blockers for part in parts), 0))
 
-    def _blockers(self, step: str) -> _StepSet:
-        """Return the shortest beginning of the path that has this step or one that it waits for; or else 0."""
-        depth = bisect_left(self._path, 1, key=lambda steps: steps & self._ancestors[step])
+    def _blockers(self, awaited: _StepSet) -> _StepSet:
+        """Return the shortest beginning of the path that has one of these steps, or 0 if the path has none."""
+        depth = bisect_left(self._path, 1, key=lambda steps: steps & awaited)
         return self._path[depth] if depth < len(self._path) else 0
+
+
+def _duty(step: OrderedStep) -> tuple[object, ...]:
+    return step.when, frozenset(step.undoes)
 
 
 def _run(call: _Call) -> None:

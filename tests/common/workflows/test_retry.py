@@ -9,6 +9,7 @@ from common.domain.result import Reason, failure, success
 from common.domain.status import Answer, Status
 from tests.common.workflows.conftest import WorkflowHarness
 from tests.common.workflows.test_history_check import find_violations
+from tests.support.mistakes import by_older_release
 
 Retry = Callable[[WorkflowHarness], Answer]
 FAILED = failure(Reason.EXIT_CODE, "exit code 1", exit_code=1)
@@ -66,7 +67,8 @@ def test_a_failure_handler_runs_once_for_each_failure(flow: WorkflowHarness, ret
 def test_a_chain_of_clean_ups_is_repeated_but_no_other_success(flow: WorkflowHarness, retry: Retry) -> None:
     chain = {"one": task("a", "always"), "two": task("one", "always"), "alarm": task("two", "failure")}
     rest = {"report": task("one"), "after": task("report", "always"), "x": task(), "y": task("x", "always")}
-    flow.submit({"a": task(), **chain, **rest})
+    with by_older_release():
+        flow.submit({"a": task(), **chain, **rest})
     play(flow, "a")
     retry(flow)
     assert play(flow, "two") == ["a", "one", "two", "alarm"]

@@ -166,7 +166,7 @@ STEPS = [
     Case("reference.no-value", step("params: {p: {task: a}}", "«→§1»"), has("workflow.tasks.a.returns", "json")),
     Case(
         "reference.reached-when",
-        "oneAtATime: true\n" + step("onEach: {reached: a}, «→§1», undoes: []", "onEach: true"),
+        "oneAtATime: true\n" + step("onEach: {reached: a}, undoes: [], «→§1»", "onEach: true"),
         has(f"{STEP}.when", "failure"),
     ),
     Case("reference.undoes-when", step("undoes: a, «→§1»"), has(f"{STEP}.when", "failure")),

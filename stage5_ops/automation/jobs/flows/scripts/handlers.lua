@@ -44,23 +44,33 @@ local function has_work_to_undo(steps, workflow, since)
   return answers[question]
 end
 
--- Returns a field `needs` with all tasks of a run.
-local function all_tasks(workflow)
-  local ids = {}
-  for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
-    ids[#ids + 1] = workflow .. '.' .. name
+-- Returns whether any work or rollback of a run has begun since a time. Its rollbacks share the answer.
+local of_runs = {}
+local function run_began(workflow, since)
+  local question = since .. workflow
+  if of_runs[question] == nil then
+    of_runs[question] = false
+    for name in string.gmatch(Workflows.step_names(space .. 'workflow:' .. workflow), '%S+') do
+      local key = space .. 'task:' .. workflow .. '.' .. name
+      local when = hmget(key, 'when') or 'success'
+      local counts = when == 'success' or when == 'failure' and Rollbacks.undone_steps(key)
+      if counts and Beginnings.began_since(key, since) then
+        of_runs[question] = true
+        break
+      end
+    end
   end
-  return cjson.encode(ids)
+  return of_runs[question]
 end
 
 -- Returns whether a handler follows a retry in which nothing before it has begun, as when nobody has approved that retry.
--- A rollback comes after all work of its run.
+-- A rollback also comes after steps that it does not need.
 local function follows_idle_retry(task, is_rollback)
   local parent, since = hmget(space .. 'workflow:' .. task.workflow, 'parent'), task.undoesSince or ''
   -- A retry can also start a new child run, whose tasks have no mark.
   local is_repeated = parent and tonumber(hmget(space .. 'task:' .. parent, 'attempt') or 0) > 1
   return (task.undoesSince or is_repeated) and not anything_began(task.needs, since)
-    and not (is_rollback and anything_began(all_tasks(task.workflow), since))
+    and not (is_rollback and run_began(task.workflow, since))
 end
 
 -- A skipped clean-up passes on how its needs have ended. A rollback must not, or it would stop those behind it.

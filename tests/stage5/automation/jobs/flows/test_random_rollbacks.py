@@ -1,10 +1,13 @@
 """Generated workflows fail, roll back and are retried. Only the ledger of their commands is judged."""
 
+from graphlib import TopologicalSorter
 from random import Random
 from typing import Any
 
 import pytest
 
+from common.features.workflows.rollbacks import with_earlier, with_later
+from dts_client.undo_order import OrderedStep, undo_order
 from tests.stage5.automation.jobs.flows.ledger import EACH, Ledger, Steps, clean_up, rollback
 
 pytestmark = pytest.mark.long
@@ -78,3 +81,22 @@ def test_a_failed_run_undoes_its_work_and_a_green_one_has_done_it(ledger: Ledger
             break
         ledger.retry()
     assert (ledger.status, story.done) == ("SUCCESS", set(story.before))
+
+
+def test_the_order_of_any_steps_has_no_cycle_and_lets_no_rollback_miss_the_work() -> None:
+    for seed in range(500):
+        random = Random(seed)
+        steps: dict[str, OrderedStep] = {}
+        for number in range(random.randint(2, 14)):
+            when = random.choice(("success", "success", "failure", "always")) if steps else "success"
+            needs = random.sample(list(steps), random.randint(0, min(2, len(steps))))
+            undoes = random.sample(list(steps), random.randint(0, min(2, len(steps)))) if when != "success" else []
+            steps[f"s{number}"] = OrderedStep([*needs, *undoes], when, undoes, bool({*needs} & {*undoes}))
+        order = undo_order(steps)
+        graph = order | {name: [*step.needs, *order.get(name, ())] for name, step in steps.items()}
+        TopologicalSorter(graph).prepare()
+        rollbacks = [name for name, step in steps.items() if step.when == "failure" and step.undoes]
+        rollbacks = [name for name in rollbacks if not steps[name].lists_needs]
+        after_rollbacks = with_later({name: step.needs for name, step in steps.items()}, rollbacks)
+        work = {name for name, step in steps.items() if step.when == "success"} - after_rollbacks
+        assert all(work <= with_earlier(graph, [name]) for name in rollbacks), seed

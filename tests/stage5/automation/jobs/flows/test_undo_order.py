@@ -96,6 +96,11 @@ CASES = {
         "rest",
         "migrate deploy rest undeploy unmigrate",
     ),
+    "two rollbacks undo the same steps": (
+        RELEASE | {"unmigrate": rollback("migrate", "deploy"), "undeploy": rollback("migrate", "deploy")},
+        "deploy unmigrate undeploy",
+        "migrate deploy unmigrate undeploy",
+    ),
     "one region fails": (REGIONS, "check-eu", "us eu check-us check-eu back-eu"),
     "the lock is held to the end": (LOCKED, "", "build lock deploy check unlock"),
     "the lock is held for the rollback": (LOCKED, "check", "build lock deploy check back unlock"),
@@ -311,10 +316,25 @@ def _large(shape: str, count: int) -> Steps:
     return steps | {f"undo{number}": (rollback if number % 5 else clean_up)(f"s{number}") for number in range(count)}
 
 
+def _with_written_order(count: int) -> Steps:
+    """Return nested clean-ups that need each other, as authors had to write them, and a step after the last one."""
+    steps = {name: step for name, step in _large("chain", count).items() if "undoes" not in step}
+    for number in range(count):
+        inner = f"undo{number + 1}" if number < count - 1 else f"s{number}"
+        steps[f"undo{number}"] = clean_up(f"s{number}", needs=list({inner, f"s{count - 1}"}))
+    return steps | {"report": {"when": "always", "needs": "undo0"}}
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("shape", ["chain", "side by side", "through one step"])
+@pytest.mark.parametrize("shape", ["chain", "side by side", "through one step", "written", "all for the same steps"])
 def test_the_order_of_1000_steps_grows_like_their_needs(shape: str) -> None:
-    steps = Workflow.of(workflow(_large(shape, 500))).tasks
+    if shape == "written":
+        written = _with_written_order(499)
+    elif shape == "all for the same steps":
+        written = _large("chain", 500) | {f"undo{number}": rollback("s0", "s499") for number in range(500)}
+    else:
+        written = _large(shape, 500)
+    steps = Workflow.of(workflow(written)).tasks
     started = time.process_time()
     _, order = order_fields(steps)
     assert time.process_time() - started < 1

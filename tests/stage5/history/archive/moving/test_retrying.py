@@ -87,7 +87,7 @@ def test_the_steps_around_a_rollback_come_back(world: World, timing: Timing, und
 def test_a_rollback_comes_back_with_a_step_that_it_has_only_waited_for(world: World, timing: Timing) -> None:
     world.plain.announce("manager", [*STAGE_5_FEATURES, *FEATURES], 600)
     world.workflow("w", hotel={}, flight={}, cancel={"when": "failure", "undoes": ["hotel"]})
-    for name in ("hotel", "flight", "cancel"):
+    for name in ("flight", "hotel", "cancel"):
         world.run(f"w.{name}", LONG, fails=name == "flight")
     world.settle(timing)
     assert world.store.retry(["w.flight"], "ann") == [Answer.OK]
