@@ -32,7 +32,6 @@ _SQLITE = (
     "is an SQLite database. A task changes only its own copy, which is then deleted. Leave it out, and use an absolute "
     "path on the machine. If tasks only read it, open it as 'file:NAME?mode=ro' with uri=True, or run `chmod a-w` on it"
 )
-_NOT_EXECUTABLE = "is not executable; if a task starts it by its path, run `chmod +x` on it"
 
 
 @dataclass(frozen=True)
@@ -145,6 +144,7 @@ class _Search:
         self._root, self._ignored = root, ignored
         self._exclusions = {name: self._pattern(name) for name in exclusions}
         self._files, self._named = set[Path](), set[Path]()
+        self._databases: list[str] = []
         self._readers: list[bytes] = []
         """The contents of the files that open a database read-only."""
         self._warned: dict[str, set[str]] = {}
@@ -189,7 +189,15 @@ class _Search:
         entries = sorted(map(self._without_hash, self._files))
         # Checks the limits before a large file is read.
         bundle_id(entries)
-        return [self._with_hash(entry) for entry in entries]
+        hashed = [self._with_hash(entry) for entry in entries]
+        self._check_databases()
+        return hashed
+
+    def _check_databases(self) -> None:
+        readers = b"".join(self._readers)
+        for path in self._databases:
+            if os.fsencode(PurePath(path).name) not in readers:
+                raise InvalidBundle(f"{path!r} {_SQLITE}")
 
     def warnings(self) -> list[str]:
         # Another path of the selection may have named what a folder left out.
@@ -198,8 +206,6 @@ class _Search:
         }
         left_out = (_LEFT_OUT, _LINKED, _LINK_EXCLUDED, _IGNORED, _EMPTY)
         warned = {text: paths - sent if text in left_out else paths for text, paths in self._warned.items()}
-        readers = b"".join(self._readers)
-        warned[_SQLITE] = {path for path in warned.get(_SQLITE, ()) if os.fsencode(PurePath(path).name) not in readers}
         for name, pattern in self._exclusions.items():
             # In .gitignore, such a name applies to all folders.
             if (
@@ -307,13 +313,10 @@ class _Search:
     def _with_hash(self, entry: Entry) -> Entry:
         path = self._root / entry.path
         data = path.read_bytes()
-        is_script = data.startswith((b"#!/", b"#! /")) or path.suffix == ".sh"
-        if is_script and not entry.executable:
-            self._warn(path, _NOT_EXECUTABLE)
         if path.name == ".env" and path not in self._named:
             self._warn(path, _DOTENV)
         if data.startswith(b"SQLite format 3\0") and path.stat().st_mode & stat.S_IWUSR:
-            self._warn(path, _SQLITE)
+            self._databases.append(entry.path)
         elif b"mode=ro" in data:
             self._readers.append(data)
         return entry._replace(size=len(data), sha256=hashlib.sha256(data).hexdigest())

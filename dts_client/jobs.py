@@ -8,11 +8,10 @@ from functools import partial
 from typing import Any
 
 from dts_client.api import path_of
-from dts_client.errors import DtsError, Unanswered, Unavailable
+from dts_client.errors import DtsError, InvalidTask, Unanswered, Unavailable
 from dts_client.fields import job_document, params_document
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
-from dts_client.mistakes import warn
 from dts_client.once import start_once
 from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
@@ -89,6 +88,7 @@ class Jobs:
         If the job has `once` and this work is done or in progress, it raises Refused with the code ALREADY_DONE.
         An operator can insist with `again=True`, which is recorded in the audit log.
         """
+        self._refuse_rounding(job_id, params or {})
         body = {
             "params": params_document(params or {}),
             "requestId": request_id or uuid.uuid4().hex,
@@ -105,19 +105,21 @@ class Jobs:
             run = self._read_run(run_id, is_workflow=is_workflow)
         except DtsError as error:
             raise Unanswered(f"run {run_id} was started, but can't be read now: {error}") from error
-        for name, value in (params or {}).items():
-            decimal: Any = type(value)
-            if (
-                decimal.__name__ == "Decimal"
-                and isinstance(kept := run.params.get(name), float)
-                and decimal(str(kept)) != value
-            ):
-                warn(f"{name}: was rounded, because a `number` has about 15 digits. Give the parameter `type: text`")
         # If an id made here is known, an earlier try of this call has started the run.
         existed = bool(request_id and started.get("existed"))
         repeats = tuple(started.get("warnings", ()))
         note = started.get("note") or ""
         return replace(run, existed=existed, warning=started.get("warning") or "", repeats=repeats, note=note)
+
+    def _refuse_rounding(self, job_id: str, params: Mapping[str, Any]) -> None:
+        for name, value in params.items():
+            # The name is compared, because importing `decimal` would slow down each command.
+            if type(value).__name__ != "Decimal" or type(value)(repr(float(value))) == value:
+                continue
+            declared = (self.job(job_id) or {}).get("params", {})
+            if declared.get(name, {}).get("type") == "number":
+                advice = "Round it, or give the parameter `type: text`"
+                raise InvalidTask(f"{name}: would be rounded, because a `number` has about 15 digits. {advice}")
 
     def job_run(self, run: str) -> Run:
         """Return a run by its id or number: `job_run("release#42")`. Raises Refused if there is no such run."""

@@ -130,17 +130,6 @@ def test_a_file_that_changes_after_its_selection_is_not_packed(tmp_path: Path) -
 
 
 @pytest.mark.long
-def test_scripts_that_would_not_start_get_a_warning(tmp_path: Path) -> None:
-    write(tmp_path, "dos", text="#!/bin/sh\r\n")
-    write(tmp_path, "data.csv", text="a\r\n")
-    write(tmp_path, "good", "plain", text="#!/bin/sh\n")
-    for name in ("dos", "good"):
-        (tmp_path / name).chmod(0o755)
-    (mode,) = select(["."], tmp_path).warnings
-    assert mode.startswith("plain: is not executable")
-
-
-@pytest.mark.long
 def test_outside_a_repository_hidden_files_and_packages_are_left_out(tmp_path: Path) -> None:
     write(tmp_path, "a.py", ".env", ".venv/x", "env/pyvenv.cfg", "__pycache__/a.pyc")
     assert paths(["."], tmp_path) == ["a.py"]
@@ -310,13 +299,13 @@ def test_links_neither_bring_excluded_files_back_nor_fail_in_an_excluded_folder(
 
 
 @pytest.mark.long
-def test_an_sqlite_database_gets_a_warning_unless_it_is_only_read(tmp_path: Path) -> None:
+def test_an_sqlite_database_is_refused_unless_it_is_only_read(tmp_path: Path) -> None:
     with closing(sqlite3.connect(tmp_path / "seen.db")) as database:
         database.execute("create table seen (url)")
     write(tmp_path, "job.py", "other.db", text="sqlite3.connect('seen.db')")
     for selection in (["."], ["seen.db"]):
-        (warning,) = select(selection, tmp_path).warnings
-        assert warning.startswith("seen.db: is an SQLite database")
+        with pytest.raises(InvalidBundle, match=r"'seen\.db' is an SQLite database"):
+            select(selection, tmp_path)
 
     write(tmp_path, "job.py", text="sqlite3.connect('file:seen.db?mode=ro', uri=True)")
     assert select(["."], tmp_path).warnings == []

@@ -128,10 +128,10 @@ def test_without_an_archive_files_are_refused_with_the_reason() -> None:
 
 
 def test_include_sends_files_from_the_current_directory(command: Command, client: Any) -> None:
-    Path("run.sh").touch()
+    Path(".hidden").touch()
     Path("requirements.txt").touch()
-    done = command("submit --task-id t --include a --include '*.sh' --include '*.txt' --dependencies project true")
-    assert "warning: run.sh: is not executable" in done.stderr
+    done = command("submit --task-id t --include a --include .hidden --include '*.txt' --dependencies project true")
+    assert "warning: .hidden: sent because it is named" in done.stderr
     assert client.task("t").spec.type == "SHELL"
     assert client.bundles.read(client.task("t").spec.files, "a") == b"a"
     command("schedule add s --every 1h --include b true")

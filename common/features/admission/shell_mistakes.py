@@ -10,6 +10,7 @@ from common.domain.task import TaskSpec
 from common.domain.task_limits import CALL
 from common.features.admission.list_mistakes import as_script, list_mistakes
 from common.features.admission.mistake import Advice, Mistake, Path, unless_ignored
+from common.text.decoding import interpreter_of
 from common.text.patterns import lazy_pattern
 from common.text.phrases import phrase
 from common.text.syntax.arguments import (
@@ -22,10 +23,10 @@ from common.text.syntax.arguments import (
 from common.text.syntax.call_variables import variables_in
 from common.text.syntax.expansion import expanded
 from common.text.syntax.ignores import Kind, ignored
-from common.text.syntax.shell import CHECKED, script_mistakes, shell_and_script
+from common.text.syntax.shell import CHECKED, has_racy_condition, script_mistakes, shell_and_script
 from common.text.syntax.word_lists import is_plain, script_index
 
-_WORTH_CHECKING = lazy_pattern(r"[&\x80-\uffff]|docker|podman|nerdctl")
+_WORTH_CHECKING = lazy_pattern(r"[&\x80-\uffff]|docker|podman|nerdctl|grep")
 """Each mistake in the text of a script contains one of these. Most commands don't, which keeps a batch fast."""
 _USUAL_NAME = lazy_pattern(r"(?:/\S*/)?(?:ba|da|z|k)?sh|_|-{0,2}")
 """What people pass as $0 in `sh -c SCRIPT NAME ARGUMENT`."""
@@ -100,6 +101,18 @@ def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     for kind, written, why in script_mistakes(shell, script[: CHECKED + 1]):
         finding = Advice if kind is Kind.CONTAINER else Mistake
         yield from unless_ignored(task, kind, finding((*path, "content"), written, why))
+    if isinstance(content, str):
+        yield from _pipe_mistakes((*path, "content"), task, script[:CHECKED])
+
+
+def _pipe_mistakes(path: Path, task: TaskSpec, script: str) -> Iterator[Mistake]:
+    """A script with its own interpreter is exempt, because dts does not give it `pipefail`."""
+    if not interpreter_of(script) and has_racy_condition(script):
+        english = (
+            "`grep -q` closes its pipe at the first match, so this condition can be false despite a match. "
+            "Leave out `-q`, and write `| grep TEXT > /dev/null`"
+        )
+        yield from unless_ignored(task, Kind.PIPE, Mistake(path, "grep", phrase("shell.quiet-grep", english)))
 
 
 def _lost_arguments(task: TaskSpec, script: str) -> str:

@@ -15,6 +15,7 @@ class Kind(StrEnum):
     ARGS = "args"
     BACKGROUND = "background"
     CONTAINER = "container"
+    PIPE = "pipe"
     PLAIN_TEXT = "plain-text"
     VARIABLE = "variable"
 

@@ -34,6 +34,12 @@ _BACKGROUND = lazy_pattern(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
 """The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
 _PRINTED = lazy_pattern(r"\becho [^\n;&|<>]*+")
 _TYPOGRAPHIC = lazy_pattern("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
+_QUIET_GREP = lazy_pattern(r"(?<!\|)\|\s*+[ef]?grep(?: ++[^\s|;&]++)*? ++(?:-[A-Za-z]*q|--quiet|--silent)[^|;&\n]*+")
+_LONGEST_PIPE = 300
+_COMMAND_END = lazy_pattern(r"[;\n]|&&|\|\|")
+_CONDITION = lazy_pattern(r"(?:^|[;\n]|\b(?:then|else|do) )\s*+(?:if|elif|while|until|!) [^;\n]*+\Z")
+_GOES_ON = lazy_pattern(r"&&|\|\|\s*+(?!exit\b|false\b)")
+_WRITES_AT_ONCE = lazy_pattern(r"[\s({]*+(?:(?:if|elif|while|until|then|else|do|!) ++)*+(?:echo|printf) [^|]*+")
 
 
 def unquoted(script: str) -> str:
@@ -72,6 +78,20 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...
         english = "the command has typographic quotes, dashes or blanks, which a shell treats as letters. Retype them"
         found.append((Kind.PLAIN_TEXT, character[0], phrase("shell.typographic", english)))
     return tuple(found)
+
+
+def has_racy_condition(script: str) -> bool:
+    """Return whether a script with `pipefail` chooses a branch by a pipe into `grep -q`.
+
+    That grep exits at the first match. If the command before it writes again, it fails, and so does the condition.
+    """
+    code = _END_OF_CODE.split(unquoted(script.replace("\\\n", " ")), 1)[0]
+    for grep in _QUIET_GREP.finditer(code):
+        before = code[max(grep.start() - _LONGEST_PIPE, 0) : grep.start()]
+        is_condition = _CONDITION.search(before) or _GOES_ON.match(code, grep.end())
+        if is_condition and not _WRITES_AT_ONCE.fullmatch(_COMMAND_END.split(before)[-1]):
+            return True
+    return False
 
 
 def _container_mistakes(shell: str, script: str) -> list[tuple[str, Phrase]]:

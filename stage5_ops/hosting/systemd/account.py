@@ -50,6 +50,15 @@ def check_program(account: pwd.struct_passwd, program: Sequence[str]) -> None:
         )
 
 
+def check_unwritable(account: pwd.struct_passwd, installation: Path) -> None:
+    """Raise `BadSetting` if the account can change the installation, with which root checks the service's settings."""
+    if _succeeds(account, ["test", "-w", str(installation)]):
+        raise BadSetting(
+            f"the service runs as {account.pw_name}, who can change {installation}. A task could then become root, "
+            f"who runs that code at each start. Run `chown -R root: {installation}` and `chmod -R go-w {installation}`"
+        )
+
+
 def check_readable(account: pwd.struct_passwd, path: Path) -> None:
     """Raise `BadSetting` if the account can't read the file or directory."""
     if not _succeeds(account, ["test", "-r", str(path)]):

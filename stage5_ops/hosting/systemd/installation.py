@@ -12,7 +12,7 @@ from pathlib import Path
 from common.clock import SystemClock
 from common.domain.errors import BadSetting, Unready
 from stage5_ops.base.environment_file import check_environment_file, names_in
-from stage5_ops.hosting.systemd.account import check_program, check_readable, ensure_account
+from stage5_ops.hosting.systemd.account import check_program, check_readable, check_unwritable, ensure_account
 from stage5_ops.hosting.systemd.errors import NotInstalled, UnitConflict
 from stage5_ops.hosting.systemd.scope import TASK_ACCOUNT, Scope
 from stage5_ops.hosting.systemd.systemctl import Systemctl
@@ -185,6 +185,9 @@ def _prepare_environment_file(unit: Unit) -> None:
 def _prepare_account(unit: Unit, readable: Sequence[Path]) -> None:
     account = ensure_account(unit.scope.account)
     check_program(account, unit.command)
+    # The second is the clone, if the installation is editable.
+    for installation in (Path(sys.prefix), Path(__file__).parents[3]):
+        check_unwritable(account, installation)
     for path in readable:
         check_readable(account, path)
     # A join needs the directory before systemd would create it.

@@ -6,7 +6,6 @@ from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -100,7 +99,7 @@ def test_a_function_gets_the_parameters_of_a_job_as_it_has_annotated_them(site: 
         client.put_job(job := f"typed-{reuse}", params=params | {"n": optional}, task=report)
         assert client.result_of(client.run_job(job, given), 120) == [2026, True, "1.1", 50]
         assert client.result_of(client.call(report, AT.date(), "live", n=None), 120) == [2026, False, "0", None]
-        with patch("dts_client.mistakes._warned", set()), pytest.warns(UserWarning, match="amount: was rounded"):
+        with pytest.raises(InvalidTask, match="amount: would be rounded"):
             client.run_job(job, given | {"amount": Decimal("1.234567890123456789")})
         client.put_job(job, params=params, workflow=report.step(*map(param, params)))
         assert client.result_of(f"{client.run_job(job, given).run_id}.report", 120) == [2026, True, "1.1", 50]

@@ -157,9 +157,7 @@ def test_the_console_leads_from_a_revision_to_the_changed_lines(site: Site, chro
     assert "binary" in find("css selector", "main .how").text
 
 
-def test_apply_warns_of_scripts_that_would_not_start(tmp_path: Path) -> None:
-    write(tmp_path, {"a.yaml": JOB + "files: [dos, plain]", "dos": "#!/bin/sh\r\n", "plain": "#!/bin/sh\n"})
-    (tmp_path / "dos").chmod(0o755)
+def test_apply_names_the_line_of_files_that_are_left_out(tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": JOB + "files: [code]", "code/run": "", "code/.hidden": ""})
     printed = CliRunner().invoke(apply, [str(tmp_path), "--offline"]).output
-    assert "dos:" not in printed
-    assert "a.yaml:3: plain: is not executable" in printed
+    assert "a.yaml:3: code/.hidden: left out" in printed

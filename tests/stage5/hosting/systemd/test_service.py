@@ -294,6 +294,17 @@ def test_a_new_data_directory_belongs_to_the_account_and_another_is_not_taken(sy
 
 
 @pytest.mark.needs("root")
+def test_an_installation_that_tasks_could_change_is_refused(
+    system_unit: Callable[..., Unit], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    unit = system_unit()
+    installation.install(unit)
+    monkeypatch.setattr("sys.prefix", str(unit.data))
+    with pytest.raises(BadSetting, match="A task could then become root"):
+        installation.install(unit)
+
+
+@pytest.mark.needs("root")
 def test_files_that_only_root_can_use_are_refused(system_unit: Callable[..., Unit], tmp_path: Path) -> None:
     private = tmp_path / "private"
     private.write_text("#!/bin/sh\n")
