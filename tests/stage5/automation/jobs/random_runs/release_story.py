@@ -126,9 +126,15 @@ class ReleaseStory(Story):
         for release in [release for release in self.model.open if release not in dict(left)]:
             status = cluster.status(release.id)
             self.note(f"#{release.number} {status}")
-            if status is Status.SUCCESS:
-                self.green.add(release.id)
             failed = {step for run, step in map(self.locate, cluster.tasks(Status.FAILED)) if run is release}
+            if status is not Status.CANCELLED and not failed:
+                left_out = any(text.startswith("agent-left-out") for text in cluster.warnings(release.id))
+                assert (status is Status.FAILED) == left_out, (
+                    "only a left-out machine fails a run without a failed step"
+                )
+                # Its steps have succeeded, so it can get the machines that it lacks.
+                status = Status.SUCCESS
+                self.green.add(release.id)
             release.round.work_has_failed = bool(failed.difference(HANDLERS))
             self.model.run_ends(release, status, cluster.warnings(release.id))
         self.model.pass_turn()
