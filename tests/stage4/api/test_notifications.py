@@ -29,7 +29,7 @@ def test_what_is_wrong_is_refused(api: ApiClient) -> None:
 
 
 def test_a_task_shows_whom_it_notifies(api: ApiClient) -> None:
-    notify = {"url": "https://example.com/hook", "after": 2}
+    notify = {"url": "https://example.com/hook", "on": ["succeeded"]}
     created = api("POST", "/api/v1/tasks", {"taskId": "t1", "content": "true", "notify": notify})
     assert created.status == 201
     assert api("GET", "/api/v1/tasks/t1").json["notify"] == notify

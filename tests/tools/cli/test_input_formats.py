@@ -12,7 +12,7 @@ FILE = "workflowId: 1.10\ntasks:\n  a: {content: x, timeout: 5m}\n  b: {content:
 
 
 def test_options_take_durations_and_sizes(dts: Dts) -> None:
-    options = "--timeout 5m --delay 1h30m --retry-delay 2 --start-by 1d --output-limit 1MiB -e A=1 -e A=1"
+    options = "--timeout 5m --delay 1h30m --retries 1 --retry-delay 2 --start-by 1d --output-limit 1MiB -e A=1 -e A=1"
     assert dts("submit", "x", *options.split()).exit_code == ExitCode.OK
     (task,) = dts.place.store.page().tasks
     spec = task.spec

@@ -37,7 +37,7 @@ def test_a_pipe_gets_only_the_new_task_id(dts: Dts) -> None:
 
 def test_every_option_reaches_the_task(dts: Dts) -> None:
     given = (
-        "--name nightly --type python --timeout 2.5 --retries 3 --retry-delay 0.5 --max-retry-delay 9"
+        "--name nightly --type python --timeout 2.5 --retries 3 --retry-delay 0.5 --max-retry-delay 0.5"
         " --backoff fixed --env A=1 --env B=x=y --arg --all"
         " --arg '' --output-limit 2048 --output-encoding GBK --on-agent-lost fail --label gpu=yes --label zone=a"
         " --strategy random --tag team=a --priority 9 --delay 60 --start-by 5 --memory 512MiB --processes 100"
@@ -50,7 +50,7 @@ def test_every_option_reaches_the_task(dts: Dts) -> None:
     assert task.request_id == "r1"
     assert task.spec.model_dump() == DEFAULTS | {
         "name": "nightly", "type": "PYTHON", "content": "run", "args": ["--all", ""], "env": {"A": "1", "B": "x=y"},
-        "timeout": 2.5, "retries": 3, "retry_delay": 0.5, "max_retry_delay": 9.0, "backoff": "fixed",
+        "timeout": 2.5, "retries": 3, "retry_delay": 0.5, "max_retry_delay": 0.5, "backoff": "fixed",
         "output_limit": 2048, "output_encoding": "gbk", "on_agent_lost": "fail",
         "labels": {"gpu": "yes", "zone": "a"}, "strategy": "random", "tags": {"team": "a"},
         "priority": 9, "delay": 60.0, "start_within": 5.0, "memory": 536_870_912, "processes": 100, "cwd": "/srv",

@@ -4,6 +4,7 @@ import pytest
 
 from tests.stage5.access.trust.office import HOURLY, KEY, PLAIN, SHIP, Office
 from tests.stage5.automation.approvals.conftest import steps
+from tests.support.mistakes import by_older_release
 
 
 def test_the_author_of_any_job_of_a_run_cannot_approve_it_unless_an_admin(office: Office) -> None:
@@ -61,7 +62,8 @@ def test_a_request_names_all_machines_of_a_step(office: Office) -> None:
 
 def test_cancelling_a_run_that_waits_for_its_first_approval_ends_it(office: Office) -> None:
     workflow = steps(go={}, clean={"needs": ["go"], "when": "always"}, sweep={"when": "always"})
-    office.put("root", "jobs/release", workflow=workflow, approval={})
+    with by_older_release():
+        office.put("root", "jobs/release", workflow=workflow, approval={})
     run = office.start("release")
 
     office.do("ann", "DELETE", f"workflows/{run}")
