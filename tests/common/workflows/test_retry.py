@@ -68,7 +68,6 @@ def test_a_chain_of_clean_ups_is_repeated_but_no_other_success(flow: WorkflowHar
     chain = {"one": task("a", "always"), "two": task("one", "always"), "alarm": task("two", "failure")}
     rest = {"report": task("one"), "after": task("report", "always"), "x": task(), "y": task("x", "always")}
     with by_older_release():
-        with by_older_release():
         flow.submit({"a": task(), **chain, **rest})
     play(flow, "a")
     retry(flow)
