@@ -49,7 +49,8 @@ class Journal:
         It writes its pid as "daemon", and holds the lock of its attempt.
         """
         note = f"read at _ < /proc/uptime; echo daemon $TASK_ID $TASK_ATTEMPT '$$ $at' >> {self._path}"
-        return f'env -i setsid sh -c "setsid sh -c \\"{note}; exec sleep 60\\" &" > /dev/null 2>&1; : "# dts: ignore[background]"'
+        start = f'env -i setsid sh -c "setsid sh -c \\"{note}; exec sleep 60\\" &" > /dev/null 2>&1'
+        return f'{start}; : "# dts: ignore[background]"'
 
     def until_started(self, count: int) -> str:
         """Return a command that waits until so many attempts have started."""
