@@ -22,6 +22,15 @@ GUARDS = (
         ),
     ),
     *tested_by(
+        "stage5/automation/jobs/flows/test_undo_order.py::test_a_plain_workflow_is_undone_and_redone",
+        (
+            "rollback: in reverse order",
+            f"{STORE}/hooks.lua",
+            "if task.undoes and task.undoes ~= '' then",
+            "if false then",
+        ),
+    ),
+    *tested_by(
         "stage5/automation/jobs/flows/test_undoes.py::test_a_rollback_runs_only_if_a_step_that_it_undoes_has_begun",
         (
             "rollback: only if a step that it undoes has begun",

@@ -51,7 +51,9 @@ class Obstacles:
     def _next_steps(self, run: StoredWorkflow) -> list[Task]:
         members = self._store.members(run.only_steps())
         unfinished = {member.name for member in members if not member.status.final}
-        names = [member.name for member in members if member.name in unfinished and unfinished.isdisjoint(member.needs)]
+        # A rollback or clean-up can wait for a task that it does not need.
+        blocked = {member.name for member in members if not unfinished.isdisjoint((member.waits_for, *member.needs))}
+        names = [member.name for member in members if member.name in unfinished and member.name not in blocked]
         found = self._store.get_many_or_errors([task_id_of(run.workflow_id, name) for name in names[:MOST_STEPS]])
         return [task for task in found if isinstance(task, Task)]
 

@@ -137,7 +137,7 @@ def test_the_commands_that_run(ledger: Ledger, steps: Steps, broken: str, ran: s
     assert ledger.play(*broken.split()) == ran
 
 
-def test_a_plain_workflow_is_undone_in_reverse_order_and_redone_by_a_retry(ledger: Ledger) -> None:
+def test_a_plain_workflow_is_undone_and_redone(ledger: Ledger) -> None:
     ledger.run = ledger.flows.submit(ledger.with_commands(RELEASE))
     assert ledger.play("deploy") == "migrate deploy undeploy unmigrate"
     ledger.retry()
