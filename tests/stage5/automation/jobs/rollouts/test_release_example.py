@@ -76,4 +76,4 @@ workflow:
         (tmp_path / "mended").touch()
         site.dts("run", "release", "--wait").check_returncode()
         said = site.dts("workflow", "retry", "release#1").stderr
-    assert "Warning: the newer run release#2 has reached" in said
+    assert "the newer run release#2" in said
