@@ -1,6 +1,5 @@
 jobId: release-web
 description: Build a version and release it, machine by machine
-oneAtATime: true
 params:
   version: {pattern: '[0-9]+\.[0-9]+\.[0-9]+', description: 'The version, like 1.4.2'}
 workflow:

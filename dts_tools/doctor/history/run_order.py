@@ -74,14 +74,16 @@ class RunOrderCheck:
         """Return the turns of the runs, grouped by the runs that must not overlap."""
         lines = defaultdict[tuple[str, ...], list[_Turn]](list)
         for key, periods in self._periods.items():
-            fields = ("job", "jobNumber", "jobParams", "inLine", "inLineSince", "workflow")
-            job, number, params, line, since, is_step = self._lookup(key, *fields)
+            fields = ("job", "jobNumber", "jobParams", "inLine", "inLineSince", "workflow", "machine")
+            job, number, params, line, since, is_step, machine = self._lookup(key, *fields)
             in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
             run = key.partition(":")[2]
             if line:
                 # The parameters are compared here too, so that a wrong choice of the line is found.
                 name = (job, params) if job else (line,)
                 lines[name] += [_Turn(period, 0, run, self._outermost(key)) for period in in_line]
+            elif machine:
+                lines[job,] += [_Turn(period, 0, run, self._outermost(key)) for period in in_line]
             elif job and (is_step or number.isdecimal()):
                 # A step joins the line only when it could start, so its number says nothing about its position.
                 lines[job,] += [_Turn(period, 0 if is_step else int(number), run, run) for period in in_line]

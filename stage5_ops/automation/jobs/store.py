@@ -230,10 +230,10 @@ def order_of(job: Job) -> Document:
         return {"oneAtATime": False}
     if job.one_at_a_time is None and job.schedule and job.schedule.overlap == "allow":
         return {}
+    order: Document = {"oneAtATime": True} if job.one_at_a_time else {}
     # Two rollouts at once could leave the older release on the machines.
     if job.workflow and any(step.on_each for step in job.workflow.tasks.values()):
-        return {"oneAtATime": True, "isRollout": True}
-    order: Document = {"oneAtATime": True} if job.one_at_a_time else {}
+        return order | {"isRollout": True}
     return order | ({"stepJobs": sorted(job.step_jobs)} if job.step_jobs else {})
 
 

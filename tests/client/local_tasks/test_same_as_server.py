@@ -235,7 +235,7 @@ def test_a_child_has_the_requirements_of_its_parent(shop: Any, tmp_path: Path) -
     for name in ("app.py", "requirements.txt"):
         (tmp_path / name).write_text("\n")
     parent = shop.with_child.options(files={"root": tmp_path, "include": ["app.py", "requirements.txt"]})
-    assert parent.submit(files={"root": tmp_path, "include": ["*.py"]}, dependencies="project").get() == [None, "open"]
+    assert parent.submit(files={"root": tmp_path, "include": ["*.py"]}, dependencies="project").get() == ["open"] * 2
 
 
 def test_handles_follow_and_cancel_held_work(shop: Any, dts_tasks: LocalTasks) -> None:

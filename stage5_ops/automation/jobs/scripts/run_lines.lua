@@ -29,7 +29,7 @@ end
 local function store_rule(job)
   local key = space .. 'job:' .. job
   local summary = hmget(key, 'summary')
-  local one_at_a_time = decoded(summary).oneAtATime
+  local one_at_a_time = decoded(summary).isRollout or decoded(summary).oneAtATime
   local overlap, is_own = hmget(space .. 'schedule:' .. job, 'overlap', 'ownedByJob')
   local is_scheduled = is_own and overlap ~= 'allow' or redis.call('EXISTS', schedules_key(job)) == 1
   local rule = one_at_a_time and 'oneAtATime' or summary and one_at_a_time == nil and is_scheduled and 'sameParams'
@@ -120,9 +120,14 @@ local function fanned_out_by(run)
   end
 end
 
--- Returns whether two runs with the same parameters do different parts of one workflow's work, as on two machines.
+-- Returns whether two runs of a line do different parts of one workflow's work, as on two machines.
+-- A written `oneAtATime: true` keeps even those apart.
 local function share_turn(first, run)
-  local outermost = is_by_params(line_of(run)) and fanned_out_by(run)
+  local job, machine = hmget(key_of(run), 'job', 'machine')
+  local are_on_machines = machine and hmget(key_of(first), 'machine')
+  local may_share = is_by_params(line_of(run))
+    or are_on_machines and not decoded(hmget(space .. 'job:' .. job, 'summary')).oneAtATime
+  local outermost = may_share and fanned_out_by(run)
   return outermost and outermost == fanned_out_by(first)
 end
 

@@ -299,7 +299,7 @@ def test_an_operator_who_changes_a_job_meanwhile_cannot_set_the_values_of_its_it
 
 @pytest.mark.long
 def test_the_outer_run_has_the_warnings_of_its_child_run(office: Nesting) -> None:
-    office.flow("inner", {"a": {"onAgentLost": "requeue"}})
+    office.flow("inner", {"a": {"onAgentLost": "requeue", "retries": 1}})
     submit(office)
     task_id = f"{office.runs_of('inner')[0]}.a"
     office.backend.run(task_id)

@@ -289,7 +289,8 @@ def test_the_checker_finds_a_task_on_another_machine_or_with_another_revision(fl
     fleet.work(f"{child}.away")
     redis.hset(key(f"{child}.a"), "labels", json.dumps(WEB))
     fleet.work(f"{child}.a", on="web2")
-    fleet.work(f"{fleet.release(job='single')}.go.1", on="web3")
+    fleet.put("root", "jobs/other", workflow=workflow({"go": EACH | {"job": "single"}}))
+    fleet.work(f"{fleet.start('other')}.go.1", on="web3")
     redis.hset(key(step), "step", str(redis.hget(key(step), "step")).replace('"number":1', '"number":7'))
     fleet.violations = [
         "I40 attempt 1 was given to web2, but its machine is web1",
