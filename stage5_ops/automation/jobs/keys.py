@@ -23,6 +23,6 @@ KEYS = {
     "jobs:migrated": ("string", "until when the tasks of jobs had no `maxLost` by default; for the history check"),
     "jobs:numbers": ("hash", "id of a job, also of a deleted one -> the number of its newest run"),
     "jobs:keep": ("hash", "id of a deleted job -> its last `keep` (s), which still applies to its runs"),
-    "schedule:<id>:line": ("zset", "ids of the unfinished runs of a schedule without a job, while one is retried"),
+    "schedules:line:<id>": ("zset", "ids of the unfinished runs of a schedule without a job, while one is retried"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""

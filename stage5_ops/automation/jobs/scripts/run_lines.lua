@@ -1,7 +1,7 @@
 -- Decides which runs wait for each other. Those have the same line, in which run_order.lua gives them their turns:
 --   job:<id>:line           all runs of a job with `oneAtATime`, which is the default for a rollout
 --   job:<id>:line:<params>  the runs of a scheduled job with the same parameters
---   schedule:<id>:line      the runs of a schedule without a job
+--   schedules:line:<id>     the runs of a schedule without a job
 -- A run is named by the id of its workflow, or by `task:<id>` if it is a single task. It has its line in `inLine`,
 -- unless that is the first kind.
 local Nesting = require 'stage5_ops.base.store.scripts.nesting'
@@ -86,7 +86,7 @@ local function wanted_line(run)
   elseif job then
     return job_line(job) .. ':' .. WorkIds.of_params(job, params)
   end
-  return overlap and space .. 'schedule:' .. schedule .. ':line'
+  return overlap and space .. 'schedules:line:' .. schedule
 end
 
 -- Stores and returns the line that a run joins. Returns nil for a step whose parameters are not final yet.

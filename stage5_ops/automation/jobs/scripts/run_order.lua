@@ -153,7 +153,8 @@ end
 
 -- Lets the runs of a schedule without a job have the turn that are in progress when another one is retried.
 local function add_scheduled_runs(line, retried)
-  for id in string.gmatch(hmget(string.match(line, '^(.*):line$'), 'runs') or '', '%S+') do
+  local schedule = string.match(line, '[^:]+$')
+  for id in string.gmatch(hmget(space .. 'schedule:' .. schedule, 'runs') or '', '%S+') do
     local run = redis.call('EXISTS', space .. 'task:' .. id) == 1 and 'task:' .. id or id
     if run ~= retried and goes_on(run) then
       redis.call('ZADD', line, 'NX', 0, run)

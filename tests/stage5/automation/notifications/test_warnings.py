@@ -13,7 +13,7 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk, decode_finished, encode_finished
 from common.domain.ids import IdGenerator
-from common.domain.result import Reason, Result, TerminationProof, failure, success
+from common.domain.result import NOT_STARTED, Reason, Result, TerminationProof, failure, success
 from common.features.schedules.operations import StoreSchedules
 from common.features.stage5.run_warnings import ARTIFACT_DROPPED
 from common.features.workflows.operations import StoreWorkflows
@@ -115,7 +115,7 @@ def test_a_task_that_was_started_again_has_a_warning_when_it_succeeds(company: C
     [("AGENT_STOPPED", True, True), ("FENCED", True, True), ("FENCED", False, False), ("EXIT_CODE", True, False)],
 )
 def test_only_an_interrupted_command_counts(company: Company, reason: str, started: bool, warned: bool) -> None:
-    proof = TerminationProof("cgroup", certain=True) if started else None
+    proof = TerminationProof("cgroup", certain=True) if started else NOT_STARTED
     first = replace(failure(Reason(reason), "no"), proof=proof, warnings=DROPPED.warnings)
     company.ends(company.run(company.submit("a", retries=1, retry_delay=0)), first)
     company.finish("a")
