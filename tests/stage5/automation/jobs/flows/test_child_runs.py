@@ -14,6 +14,7 @@ from tests.stage5.access.trust.office import HOURLY, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows import nesting
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
 from tests.stage5.console.conftest import BOOT
+from tests.support.mistakes import by_older_release
 
 office = nesting.office
 LATE = {"build": RETURNS, "go": {"job": "inner", "params": {"tag": {"task": "build"}}}}
@@ -134,9 +135,9 @@ def test_a_second_cancel_ends_the_clean_up_of_child_runs_at_any_depth(office: Ne
 @pytest.mark.long
 def test_the_console_translates_the_errors_of_steps(office: Nesting) -> None:
     office.flow("inner", {"a": RETURNS})
-    submit(
-        office, go={"job": "inner"}, last=PLAIN | {"when": "always", "needs": ["go"], "params": {"n": {"task": "go"}}}
-    )
+    last = PLAIN | {"when": "always", "needs": ["go"], "params": {"n": {"task": "go"}}}
+    with by_older_release():
+        submit(office, go={"job": "inner"}, last=last)
     office.finish(f"{office.runs_of('inner')[0]}.a", ok=False)
     office.settle()
 

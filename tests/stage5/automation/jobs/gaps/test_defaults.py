@@ -15,6 +15,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.history.artifacts.services import LostUploadScan
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG
 from tests.stage5.automation.jobs.flows.stepped import ANN, Flows
+from tests.support.mistakes import by_older_release
 
 pytestmark = pytest.mark.long
 
@@ -103,7 +104,8 @@ def test_a_step_that_was_skipped_in_a_child_run_counts_as_in_one_workflow(flows:
 
 
 def test_the_outer_run_has_the_warnings_of_all_tasks_of_its_child_runs(flows: Flows) -> None:
-    flows.put_flow("inner", {"a": {}, "b": {}, "create": NEVER, "delete": takes("create")})
+    with by_older_release():
+        flows.put_flow("inner", {"a": {}, "b": {}, "create": NEVER, "delete": takes("create")})
     flows.put_flow("middle", {"inner": {"job": "inner"}})
     flows.submit({"child": {"job": "middle"}})
     for task_id in flows.ready():
