@@ -22,6 +22,7 @@ from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValu
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
 from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
+from common.features.upgrades.agents import why_outdated
 
 if TYPE_CHECKING:
     from redis import Redis
@@ -37,6 +38,7 @@ __all__ = [
     "encode_warnings",
     "gives",
     "stored_key",
+    "why_outdated",
     "without_project_prefix",
 ]
 

@@ -151,6 +151,8 @@ class BaseReader:
             # A lease may say in English why its agent is not ready. Attach the translation id to that text.
             translations = decode_phrases(lease.pop("unreadyId", ""))
             by_agent[agent] = with_phrases(lease, translations)
+            if outdated := store_hooks.why_outdated(lease):
+                by_agent[agent]["unready"] = outdated
         return by_agent
 
     def await_replicas(self) -> None:

@@ -20,7 +20,7 @@ TASK = {"content": "true"}
 
 def test_a_task_takes_times_and_durations(dts: Any) -> None:
     durations = dict.fromkeys(("timeout", "retry_delay", "max_retry_delay", "delay", "start_within"), HOUR / 7200)
-    spec = dts.submit("true", **durations).spec
+    spec = dts.submit("true", retries=1, **durations).spec
     assert [getattr(spec, name) for name in durations] == [0.5] * 5
     spec = dts.submit("true", start_at=SUMMER, start_by=SUMMER + HOUR).spec
     assert (spec.start_at, spec.start_by) == ("2099-07-01T06:00:00.000Z", "2099-07-01T07:00:00.000Z")
@@ -28,9 +28,9 @@ def test_a_task_takes_times_and_durations(dts: Any) -> None:
 
 def test_a_schedule_takes_times_durations_dates_and_a_zone(dts: Any) -> None:
     times = {"from_": SUMMER, "until": SUMMER + 48 * HOUR, "except_": [date(2099, 7, 2)], "timezone": BERLIN}
-    made = dts.apply_schedule("s", every=24 * HOUR, offset=HOUR / 40, jitter=HOUR, task=TASK, **times)
-    assert (made["every"], made["offset"], made["jitter"], made["timezone"]) == ("1d", "90s", 3600, "Europe/Berlin")
-    assert [one["utc"] for one in made["next"]] == ["2099-07-03T00:01:30Z"]
+    made = dts.apply_schedule("s", every=12 * HOUR, offset=HOUR / 40, jitter=HOUR, task=TASK, **times)
+    assert (made["every"], made["offset"], made["jitter"], made["timezone"]) == ("12h", "90s", 3600, "Europe/Berlin")
+    assert [one["utc"] for one in made["next"]] == ["2099-07-01T12:01:30Z", "2099-07-03T00:01:30Z"]
 
 
 def test_a_pause_takes_a_duration(dts: Any) -> None:

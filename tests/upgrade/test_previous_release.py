@@ -42,6 +42,11 @@ def test_separate_processes_lose_nothing_and_the_old_release_stays_out(
         assert versions(system) == [release(), release()]
 
         system.start("scheduler-3", source=old, logs="lacks: format-of-0.26.0. Upgrade this process")
+        system.start("agent-3", source=old)
+        until(lambda: "unready" in [agent["state"] for agent in system.ask("GET", "/agents")[1]["agents"]], WITHIN)
+        labels = {"dts.agent": "agent-3"}
+        assert system.ask("POST", "/tasks", {"taskId": "old", "content": "true", "labels": labels})[0] == 201
+        until(lambda: "older than the store" in json.dumps(system.ask("GET", "/tasks/old/explain")[1]), WITHIN)
         goes_on(system, confirmed)
     fired = system.ask("GET", "/schedules/often")[1]["fired"]
     until(lambda: system.ask("GET", "/schedules/often")[1]["fired"] > fired, WITHIN, what="the schedule to go on")

@@ -3,8 +3,8 @@
 local Tools = require 'lib.tools'
 
 -- The arguments are the names and values of the fields.
-local hash = KEYS[8]
+local hash, fields = KEYS[8], { unpack(ARGV, 3) }
 
 Tools.allow_when_full()
-redis.call('HSET', hash, unpack(ARGV, 3))
+redis.call('HSET', hash, unpack(fields))
 return 'OK'

@@ -1,8 +1,8 @@
-"""The agents whose release is older than the server's. They keep working, so they are not a problem."""
+"""The agents whose release is older than the server's."""
 
-import re
 from typing import TypedDict
 
+from common.process.release import release_numbers
 from common.store.tasks import TaskStore
 
 
@@ -19,21 +19,15 @@ def find_older_agents(store: TaskStore, projects: frozenset[str] | None = None) 
 
     An agent must not be newer than any server. So while servers are being upgraded, the oldest one counts.
     """
-    server_versions = [version for version in store.running_versions() if _numbers(version)]
+    server_versions = [version for version in store.running_versions() if release_numbers(version)]
     if not server_versions:
         return []
-    server_version = min(server_versions, key=_numbers)
+    server_version = min(server_versions, key=release_numbers)
     machines = store.ownerships()
     names = [name for name in store.agents() if machines[name].is_seen_by(projects)]
     older: list[OlderAgent] = []
     for name, lease in store.leases(names).items():
         version = lease.get("version", "")
-        if _numbers(version) and _numbers(version) < _numbers(server_version):
+        if release_numbers(version) and release_numbers(version) < release_numbers(server_version):
             older.append({"agent": name, "version": version, "serverVersion": server_version})
     return older
-
-
-def _numbers(version: str) -> tuple[int, ...]:
-    """Return (0, 26, 1) for 0.26.1, and () for a text that is no release of dts. Custom agents may send any text."""
-    found = re.match(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})", version)
-    return tuple(map(int, found.groups())) if found else ()

@@ -6,6 +6,7 @@ import pytest
 
 from common.clock import SystemClock
 from common.features.upgrades.versions import JOINED_AGENTS
+from common.process.release import release
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
@@ -65,3 +66,13 @@ def test_an_unavailable_registry_is_reported(store: TaskStore, registry: MemoryR
     store.defer([], "scheduler-1", 7)
     registry.cut_off = True
     assert verdicts(store, registry) == [Verdict.UNKNOWN] * 3
+
+
+def test_a_task_api_of_an_older_release_is_named(store: TaskStore, registry: MemoryRegistry) -> None:
+    store.announce("manager manager-1", [], 600)
+    registry.register("live-apis", "api-1", {"version": release()})
+    until(lambda: registry.members("live-apis"))
+    assert verdicts(store, registry)[2] is Verdict.OK
+    registry.register("live-apis", "api-2", {"version": "0.25.0"})
+    until(lambda: "api-2" in registry.members("live-apis"))
+    assert verdicts(store, registry)[2] is Verdict.WARN

@@ -1,16 +1,15 @@
 """Makes scripts stop at their first failure also on joined agents of 0.25.0, which run text without `#!` in `sh`."""
 
-import re
 from dataclasses import replace
 
 from common.domain.task import Task
+from common.process.release import release_numbers
 from common.store.pipelining import Pipelined
 from common.text.decoding import interpreter_of, normalize_script
 from common.text.syntax.shell import STRICT_HEADER
 from stage5_ops.agents.gateway.manager.store import GatewayStore
 
 _FIRST_STRICT_RELEASE = (0, 26)
-_RELEASE = re.compile(r"(\d+)\.(\d+)\.")
 
 
 class AgentShells:
@@ -28,8 +27,7 @@ class AgentShells:
             known_boot, release = yield from self._gateway.agent_release(agent)
             self._releases[agent] = known_boot, release
         # The agents that people write in the course have no release, and choose their shell themselves.
-        numbers = _RELEASE.match(release)
-        return numbers is not None and (int(numbers[1]), int(numbers[2])) < _FIRST_STRICT_RELEASE
+        return () < release_numbers(release) < _FIRST_STRICT_RELEASE
 
 
 def with_strict_header(task: Task) -> Task:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from common.features.upgrades.agents import STORED_BY_AGENT, fields_lacking
+from common.features.upgrades.agents import STORED_BY_AGENT, STRICT_HTTP, fields_lacking
 from common.features.upgrades.versions import GUESTS
 from stage5_ops.agents.gateway.api.limits import LANES
 from stage5_ops.base.agent_api.calls import CALLS
@@ -48,6 +48,6 @@ def test_the_tables_have_every_error_limit_and_feature() -> None:
     limits = re.findall(r"` \| (\d) \| ([\d,]+) \|$", PAGE, re.MULTILINE)
     assert limits == [(str(lane.at_once), f"{lane.rate:,}") for lane in LANES]
     cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
-    features = fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT | {GUESTS, "progress"}
+    features = fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT | {GUESTS, STRICT_HTTP, "progress"}
     advice = 'add the field to the table under "Versions" in docs/reference/agent-protocol.md'
     assert set(re.findall(r"`(.+?)`", " ".join(cells))) == features, advice

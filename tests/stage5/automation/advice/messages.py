@@ -213,6 +213,8 @@ SCRIPTS = [
 CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
+    "param.digits": "stage5/automation/jobs/test_parameters.py",
+    "shell.quiet-grep": "stage5/automation/jobs/flows/test_refused_mistakes.py",
     "schedule.bare-cron-line": "stage5/migrations/test_crontab_lines.py",
     "calendar.form": "stage5/automation/calendars/test_pages.py",
     "effect.notify-missed": "stage5/automation/field_rows/tasks.py",

@@ -72,7 +72,7 @@ REFERENCE: list[Warned | Counts] = [
     Warned("default", {**ALWAYS, **only_if(equals="a")}, "add a `default`", {**ALWAYS, **given({"task": "tidy"})}),
     Refused("equals", only_if(equals=1), "needs the type", only_if(equals="1")),
     Refused("notEquals", only_if(equals="a", notEquals="b"), "can't be combined", only_if(notEquals="b")),
-    Refused("reached", REACHED, "after a successful rollout", {**REACHED, **FAILURE}),
+    Refused("reached", REACHED, "after a successful rollout", {**REACHED, **FAILURE, "undoes": "deploy"}),
 ]
 WORKFLOW: list[Warned | Counts] = [
     Counts("workflowId", "the same id with other fields is a conflict"),
