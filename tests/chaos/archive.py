@@ -129,7 +129,7 @@ class ArchiveLoad(BackgroundLoad):
             return ""
         page = answered(partial(self._store.read_log, needed, task.attempt, 0, 4 * NOISE_BYTES))
         digest = hashlib.sha256(page.data).hexdigest()
-        check = f'sha256sum <"$TASK_NEEDS/{needed}/output" | grep -q {digest} || exit {WRONG_INPUT}; '
+        check = f'sha256sum <"$TASK_NEEDS/{needed}/output" | grep {digest} >/dev/null || exit {WRONG_INPUT}; '
         return check if page.complete else ""
 
     def _retry(self, number: int) -> None:

@@ -87,7 +87,7 @@ class JobLoad(BackgroundLoad):
         digest = hashlib.sha256(self.value.encode()).hexdigest()
         command = (
             f'{self._journal.task(0.05)}; echo "edit {number}: $PARAM_MARKER $PARAM_NUMBER $DB $(cat "$DB_FILE")"; '
-            f'printf %s "$DB" | cmp - "$DB_FILE" && sha256sum "$DB_FILE" | grep -q {digest}'
+            f'printf %s "$DB" | cmp - "$DB_FILE" && sha256sum "$DB_FILE" | grep {digest} >/dev/null'
         )
         files = None
         if self._folder:
