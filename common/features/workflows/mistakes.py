@@ -108,7 +108,11 @@ def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, Tas
     for subpath, reference in step.references.items():
         if subpath[0] == "onlyIf" and shares_condition:
             continue
-        if reference.task and not (reference.has_default or _continues(step, tasks[*path[:-1], reference.task])):
+        if not reference.task or reference.has_default:
+            continue
+        source = tasks[*path[:-1], reference.task]
+        is_fallback = subpath[-1] == "default" and source.when == "failure"
+        if not (is_fallback or _continues(step, source)):
             english = "if {} fails or is skipped, this step does not run, despite `when: {}`; add a {}"
             mend = "`default` (Python: `value_or`)" if step.type == CALL else "`default`"
             why = phrase("effect.no-default", english, repr(reference.task), step.when, mend)

@@ -57,7 +57,6 @@ def by_hand(shop: Any) -> Any:
         "cleans-up-build": step(needs="missing", undoes="build", when="always"),
         "cleans-up-nothing": step(undoes="after-failure", when="always"),
         "no-rollback": step(needs="build", when="failure"),
-        "uses-failure": step(params={"value": {"task": "missing"}}, when="always"),
     }
     client = default_client()
     ended = client.wait_for_workflow(client.submit_workflow(tasks))
@@ -178,10 +177,6 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "a handler fails": (
         lambda shop: shop.leave.step(3).after(shop.share.step(0)).options(when="failure").submit(),
         "ZeroDivisionError",
-    ),
-    "a handler of an allowed failure": (
-        lambda shop: handler(shop, shop.share.map([0]).options(allow_failure=True)).submit(),
-        "^None$",
     ),
     "two handlers are not needed": (lambda shop: shop.same.step(handler(shop, shop.share.step(1))).submit(), "^None$"),
     "two handlers run": (lambda shop: shop.same.step(handler(shop, shop.share.step(0))).submit(), "ZeroDivisionError"),

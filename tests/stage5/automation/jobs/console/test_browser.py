@@ -72,10 +72,10 @@ def test_a_job_is_made_with_the_keyboard(page: Page) -> None:
     page.open("/new-job")
     page.type("[name=title]", "DB backup", Keys.TAB, Keys.TAB, Keys.TAB, "echo $PARAM_DB")
     page.press(Keys.TAB, "/srv/shop", Keys.TAB, Keys.TAB, "Mon")
-    page.shows("#preview", "02:30")
     page.shows("#findings-command", "does not set PARAM_DB")
     page.type("[name=name-0]", "db", Keys.TAB, Keys.TAB, "shop", Keys.TAB, "level", Keys.TAB, Keys.TAB, "9")
     page.shows("#preview", "level")
+    page.shows("#preview", "02:30")
     assert page.run("return document.querySelector('[name=name]').placeholder") == "db-backup"
     page.press(Keys.ENTER)
     page.shows("h1", "DB backup")
