@@ -82,7 +82,7 @@ def _env_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
 def _is_meant_as_text(name: str, task: TaskSpec) -> bool:
     """A variable may hold a command for another shell. It is also the only way to have `$HOME` in a call's body."""
     body = str(task.http.get("json", task.http.get("body"))) if task.http else ""
-    return name.endswith(("PS4", "_COMMAND", "_CMD")) or name in variables_in(body)
+    return name.endswith(("PS4", "COMMAND", "CMD")) or name in variables_in(body)
 
 
 def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:

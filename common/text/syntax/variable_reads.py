@@ -27,6 +27,7 @@ class Read(Enum):
 
 _EXPANSION = lazy_pattern(r"\$\$|\$(\w++)|\$\{#?(\w++)(?!(?:\[\w\])?:?[-+=?])", re.ASCII)
 _ARITHMETIC = lazy_pattern(r"\$\(\((?:[^()]|\([^()]*+\))*+\)\)")
+_SUBSTITUTION = lazy_pattern(r"\$\((?!\()[^()]*+\)|`[^`]*+`")
 _OPERAND = lazy_pattern(r"(?<![\w${])[A-Za-z_]\w*+")
 _PRINTENV = lazy_pattern(r"(?:^|[\n;&|(`]|\b(?:then|else|do) )[ \t]*+printenv((?: \"?\w++\"?)++)(?![^\n;]{0,30}\|\|)")
 _INNER_SHELL = lazy_pattern(r"(?:sh -[a-z]{0,5}c|\btrap) '([^']*+)'")
@@ -78,7 +79,7 @@ def _shell_reads(script: str, code: str) -> Iterator[tuple[str, Read]]:
 def _expansions(code: str) -> Iterator[str]:
     yield from (found[found.lastindex] for found in _EXPANSION.finditer(code) if found.lastindex)
     for arithmetic in _ARITHMETIC.findall(code):
-        yield from _OPERAND.findall(arithmetic)
+        yield from _OPERAND.findall(_SUBSTITUTION.sub("0", arithmetic[3:]))
 
 
 def _python_reads(code: str) -> Iterator[tuple[str, Read]]:

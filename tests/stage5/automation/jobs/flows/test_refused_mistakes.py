@@ -76,6 +76,7 @@ RIGHT_USES = [
     (task('echo ${TASK_SCHEDULED_AT:-now} >> "$LEDGER"'), "now"),
     (task(LIST, args=["prices in $USD"]), "prices in $USD"),
     (task(f"if seq 1000000 | grep 7 > /dev/null; then {WRITE}; fi"), "ran"),
+    (task('echo $(( $(echo day | wc -c) + 1 )) >> "$LEDGER"'), "5"),
     (task(retries=0, retryDelay=60), "ran"),
     (steps(content=WRITE, needs=["work", "tidy"]), "ran"),
     (scheduled(cron=["0 0 13 * *", "0 0 * * FRI"]), "ran"),
