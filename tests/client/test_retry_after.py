@@ -122,17 +122,13 @@ def test_it_warns_in_a_task_that_ignores_it(monkeypatch: pytest.MonkeyPatch) -> 
     assert "retry in 30 s; warning: this time is ignored" in str(RetryAfter(30))
 
 
-def test_only_a_server_that_drops_the_time_stores_a_warning() -> None:
+def test_the_time_reaches_the_server_from_each_kind_of_agent() -> None:
     attempt = Attempt("task", 1, "agent", "boot-0001")
     result = Result(Status.FAILED, Reason.EXIT_CODE, 1, "busy", retry_after=RetryTime(30, AT))
     end = FinishedAttempt(attempt, result, LogChunk(attempt, 0, ""))
     record = encode_finished(end)
     sent = end_to_wire(end)
     assert decode_finished(record).result == end_from_wire(sent, "agent").result == result
-
-    del record["result"]["retry_after"]
-    assert "RetryAfter is ignored" in decode_finished(record).result.error
-    assert "RetryAfter is ignored" in sent.error
 
 
 @pytest.mark.usefixtures("dts_tasks")

@@ -110,7 +110,7 @@ def _pipe_mistakes(path: Path, task: TaskSpec, script: str) -> Iterator[Mistake]
     if not interpreter_of(script) and has_racy_condition(script):
         english = (
             "`grep -q` closes its pipe at the first match, so this condition can be false despite a match. "
-            "Leave out `-q`, and write `| grep TEXT > /dev/null`"
+            "Leave out `-q` and `-m`, and write `| grep TEXT > /dev/null`"
         )
         yield from unless_ignored(task, Kind.PIPE, Mistake(path, "grep", phrase("shell.quiet-grep", english)))
 

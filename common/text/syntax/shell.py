@@ -34,7 +34,7 @@ _BACKGROUND = lazy_pattern(r"(?<![&<>|;\s])&(?=\w++=)|(?<![&<>|;])&\s*+\Z")
 """The `&` of an unquoted URL, or at the end of a script. What any other one leaves running is reported by the agent."""
 _PRINTED = lazy_pattern(r"\becho [^\n;&|<>]*+")
 _TYPOGRAPHIC = lazy_pattern("[\xa0\u200b\u2060\ufeff]|(?<!\\S)[\u2013\u2014\u2018\u201c\u201e](?=\\S)")
-_QUIET_GREP = lazy_pattern(r"(?<!\|)\|\s*+[ef]?grep(?: ++[^\s|;&]++)*? ++(?:-[A-Za-z]*q|--quiet|--silent)[^|;&\n]*+")
+_QUIET_GREP = lazy_pattern(r"(?<!\|)\|\s*+[ef]?grep(?: ++[^\s|;&]++)*? ++(?:-[A-Za-z]*[qm]|--quiet|--silent)[^|;&\n]*+")
 _LONGEST_PIPE = 300
 _COMMAND_END = lazy_pattern(r"[;\n]|&&|\|\|")
 _CONDITION = lazy_pattern(r"(?:^|[;\n]|\b(?:then|else|do) )\s*+(?:if|elif|while|until|!) [^;\n]*+\Z")
@@ -81,7 +81,7 @@ def script_mistakes(shell: str, script: str) -> tuple[tuple[Kind, str, str], ...
 
 
 def has_racy_condition(script: str) -> bool:
-    """Return whether a script with `pipefail` chooses a branch by a pipe into `grep -q`.
+    """Return whether a script with `pipefail` chooses a branch by a pipe into `grep -q` or `grep -m`.
 
     That grep exits at the first match. If the command before it writes again, it fails, and so does the condition.
     """

@@ -18,6 +18,7 @@ def is_refused(content: str) -> bool:
         "if test -e a && zcat a |\n  grep -i --quiet error; then exit 1; fi",
         "until ss -ltn | grep :80 -q; do sleep 1; done",
         "crontab -l | grep -qF backup || ./add-backup",
+        "if seq 1000000 | grep -m1 5; then date; fi",
         "mount | grep -q /mnt && cp a /mnt",
         "if echo a | xargs cat | grep -q b; then date; fi",
         "if ps ax \\\n  | grep -q nginx; then date; fi",
