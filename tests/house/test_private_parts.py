@@ -47,7 +47,7 @@ USED = {
 PARTS = [(owner, name) for owners in USED.values() for owner, names in owners.items() for name in names.split()]
 LIBRARIES = {re.split("[.:]", owner)[0] for owner, _ in PARTS}
 NOT_OF_LIBRARIES = {
-    *("_asdict", "_exit", "_fields", "_make", "_name_", "_replace", "_sslobj", "_value", "_value_"),
+    *("_asdict", "_exit", "_fields", "_getframe", "_make", "_name_", "_replace", "_sslobj", "_value", "_value_"),
     *("_Server", "_check_size", "_clock", "_operation_names", "_redis", "_store"),
 }
 """Private names of Python, and those that one file of dts uses from another."""

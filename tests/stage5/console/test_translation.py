@@ -92,7 +92,9 @@ def _ids_in_the_code() -> Iterator[tuple[str, int]]:
                 if isinstance(given, ast.Constant) and given.value not in ("", "list"):
                     yield str(given.value), len(call.args) - 2
     for script in (*ROOT.glob("common/**/*.lua"), *ROOT.glob("stage5_ops/**/*.lua")):
-        for found, values in re.findall(r"""['"]((?:run|quota|family)\.[a-z-]+)['"]([^)\]}]*)""", script.read_text()):
+        # A search for an id does not make a message.
+        code = re.sub(r"string\.find\(.*", "", script.read_text())
+        for found, values in re.findall(r"""['"]((?:run|quota|family)\.[a-z-]+)['"]([^)\]}]*)""", code):
             yield found, values.count(",")
 
 

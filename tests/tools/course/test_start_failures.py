@@ -52,6 +52,8 @@ def test_a_learn_toml_from_windows_is_read(tmp_path: Path) -> None:
     (tmp_path / "learn.toml").write_bytes(b'\xef\xbb\xbfagent = "python agent.py"\r\n')
     assert StudentFolder(tmp_path).commands() == {"agent": "python agent.py"}
     (tmp_path / "learn.toml").write_text('agent = "python agent.py"', encoding="utf-16")
+    assert StudentFolder(tmp_path).commands() == {"agent": "python agent.py"}
+    (tmp_path / "learn.toml").write_text('agent = "python 执行节点.py"', encoding="gbk")
     with pytest.raises(BadFolder, match="UTF-8") as bad:
         StudentFolder(tmp_path).commands()
     assert "请用该编码" in str(bad.value.translated("zh-CN"))
