@@ -73,7 +73,7 @@ _BASIC_FIELDS = dict.fromkeys((
 
 
 class BaseFields(BaseModel):
-    """`content` is a command for `sh -c`, a list of arguments (run without a shell), or the text of a script.
+    """`content` is a command for bash, a list of arguments (run without a shell), or the text of a script.
 
     `args` are texts. A CALL task names a function like `shop.billing:charge`, and its `args` and `kwargs` are any JSON.
 
