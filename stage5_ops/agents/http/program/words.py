@@ -55,6 +55,15 @@ def find_words(answer: str, words: str) -> Place:
     return Place.MARKUP if is_markup else Place.TEXT
 
 
+def final_json(answer: str) -> Any:
+    """Return the whole answer as JSON, or else the object that ends it, or None."""
+    for start in (0, _last_object(answer, len(answer))):
+        with suppress(ValueError, RecursionError):
+            # NaN or a line break in another value must not hide a failure.
+            return json.loads(answer[start:], strict=False)
+    return None
+
+
 def has_words(text: str, words: str) -> bool:
     """The word "ok" is not in "broken". Only ASCII counts, because Chinese has no blanks between words."""
     before = r"\b" if re.match(r"\w", words[0], re.ASCII) else ""
@@ -72,18 +81,23 @@ def _reads_as(text: str, words: str) -> bool:
 def _split_off_json(answer: str) -> tuple[str, list[Any]]:
     """Return the text before the answer's JSON, and the JSON documents.
 
-    They are the whole answer, or its last lines, as in NDJSON or after a notice of PHP.
+    They are the whole answer, or the objects at its end that each begin a line, as in NDJSON or after a notice of PHP.
     JSON in the middle of a page belongs to a script.
     """
     with suppress(ValueError, RecursionError):
         return "", [_DECODER.decode(answer)]
-    lines = answer.rstrip().split("\n")
+    end = len(answer)
     documents: list[Any] = []
     with suppress(ValueError, RecursionError):
-        while lines and lines[-1].startswith("{"):
-            documents.append(_DECODER.decode(lines[-1]))
-            lines.pop()
-    return "\n".join(lines), documents
+        while answer.startswith("{", start := _last_object(answer, end), end):
+            documents.append(_DECODER.decode(answer[start:end]))
+            end = start
+    return answer[:end], documents
+
+
+def _last_object(answer: str, end: int) -> int:
+    """Return where the last line before `end` that has "{" as its first character begins, or 0."""
+    return answer.rfind("\n{", 0, end) + 1
 
 
 def _json_values(documents: list[Any]) -> str:

@@ -52,6 +52,7 @@ SUCCESSES: dict[str, tuple[bytes, dict[str, Any], str]] = {
     "a postcode": (whole(b'{"code":40210}'), {}, '{"code":40210}'),
     "the state of other work": (whole(b'{"status":"failed","errors":2}'), {}, '{"status":"failed","errors":2}'),
     "a flag in the data": (whole(b'{"rows":[{"ok":false}]}'), {}, '{"rows":[{"ok":false}]}'),
+    "an earlier line of ndjson": (whole(b'{"ok":false}\n{"ok":true}'), {}, '{"ok":false}\n{"ok":true}'),
     "only a status": (whole(b'{"code":401}'), {"status": 200}, '{"code":401}'),
     "empty json": (whole(b'{"ok":false}'), {"json": {}}, '{"ok":false}'),
     "accepted is enough": (whole(b"queued", status=202), {"status": 202}, "queued"),
@@ -68,6 +69,9 @@ SAYS_FAILED = {
     "beside nan": (whole(b'{"mean":NaN,"ok":false}'), '"ok": false'),
     "in utf-16": (whole('{"ok":false}'.encode("utf-16")), '"ok": false'),
     "in undeclared gbk": (whole('{"code":500,"msg":"错误"}'.encode("gbk")), '"code": 500'),
+    "after a notice": (whole(b'<b>Notice</b>: x<br>\n{"success": false}'), """{text: '"success": true'}"""),
+    "indented after a notice": (whole(b'Notice: x\n{\n  "code": 500\n}\n'), '"code": 500'),
+    "last line of ndjson": (whole(b'{"rows":1}\r\n{"ok":false}\r\n'), '"ok": false'),
     "accepted": (whole(status=202), "write `expect: {status: 202}`"),
 }
 LARGE = whole(b'{"code":200,"rows":"' + b"a" * 2**22 + b'"}')
