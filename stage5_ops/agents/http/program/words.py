@@ -16,6 +16,8 @@ _MARKUP_IN_ANSWER = re.compile(
     re.IGNORECASE | re.DOTALL,
 )
 """A script or a comment counts only if it ends, because it would hide the rest of a plain text that mentions one."""
+_KEY = re.compile(r"""(["'])[\w.-]++\\?\1\s*+:""")
+"""A quoted word before a colon. JSON inside a string has a backslash before each quote."""
 _HUGE_REFERENCE = re.compile(r"&#[0-9]{100,}")
 
 
@@ -46,11 +48,12 @@ def find_words(answer: str, words: str) -> Place:
     text, documents = _split_off_json(answer)
     values = _json_values(documents)
     is_markup = bool(_MARKUP_IN_ANSWER.search(text))
-    if any(_reads_as(reading, words) for reading in (values, *_decoded_texts(text, is_markup=is_markup))):
+    readings = (values, *_decoded_texts(text, is_markup=is_markup))
+    if any(_reads_as(_without_keys(reading, words), words) for reading in readings):
         return Place.TEXT
     if not is_literal:
         return Place.NOWHERE
-    if not has_words(text.replace("\r\n", "\n"), words):
+    if not has_words(_without_keys(text.replace("\r\n", "\n"), words), words):
         return Place.KEY
     return Place.MARKUP if is_markup else Place.TEXT
 
@@ -69,6 +72,11 @@ def has_words(text: str, words: str) -> bool:
     before = r"\b" if re.match(r"\w", words[0], re.ASCII) else ""
     after = r"\b" if re.match(r"\w", words[-1], re.ASCII) else ""
     return bool(re.search(before + re.escape(words) + after, text, re.ASCII))
+
+
+def _without_keys(text: str, words: str) -> str:
+    """Remove the keys that contain the words. Other keys stay, because they can be a part of the words."""
+    return _KEY.sub(lambda key: "\0" if words in key[0] else key[0], text)
 
 
 def _reads_as(text: str, words: str) -> bool:
