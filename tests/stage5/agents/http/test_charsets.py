@@ -93,3 +93,10 @@ def test_a_secret_that_would_not_be_masked_is_not_printed(call: Caller, app: App
     assert "ssel" not in refused.log
     masked = call({"url": app.url}, secret=SECRET, output_encoding="gbk")
     assert (masked.result().status, masked.log) == (Status.SUCCESS, "<***>")
+
+
+def test_a_wrong_charset_gets_advice_that_helps(call: Caller, app: Application) -> None:
+    app.answers(whole(b"5 \x80", "Content-Type: text/csv;charset=utf-8"))
+    error = call({"url": app.url}, returns="text", output_encoding="cp1252").result().error
+    assert "is not valid utf-8; the application declares that charset" in error
+    assert "outputEncoding" not in error
