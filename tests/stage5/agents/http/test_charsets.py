@@ -100,3 +100,22 @@ def test_a_wrong_charset_gets_advice_that_helps(call: Caller, app: Application) 
     error = call({"url": app.url}, returns="text", output_encoding="cp1252").result().error
     assert "is not valid utf-8; the application declares that charset" in error
     assert "outputEncoding" not in error
+
+
+@pytest.mark.parametrize(
+    ("path", "kind"), [("/a", "application/gzip"), ("/a.tar.gz?v=1", "application/x-tar"), ("/a.csv.gz", "text/csv")]
+)
+def test_a_gzip_file_with_a_content_encoding_stays_packed(path: str, kind: str, call: Caller, app: Application) -> None:
+    packed = gzip.compress(b"a,b")
+    app.answers(whole(packed, f"Content-Type: {kind}", "Content-Encoding: gzip"))
+    attempt = call({"url": app.url + path}, returns="text")
+    assert attempt.result().returned == "a,b"
+    assert attempt.log.encode(errors="surrogateescape") == packed
+
+
+@pytest.mark.parametrize(("path", "status"), [("/a", 200), ("/a.gz", 403)])
+def test_other_packed_answers_are_unpacked_and_masked(path: str, status: int, call: Caller, app: Application) -> None:
+    app.answers(whole(gzip.compress(b"<hunter2hunter2>"), "Content-Encoding: gzip", status=status))
+    attempt = call({"url": app.url + path}, secret="hunter2hunter2")
+    attempt.result()
+    assert attempt.log.startswith("<***>")
