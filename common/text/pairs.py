@@ -29,3 +29,8 @@ def parse_labels(text: str) -> list[tuple[str, str, str]]:
         name, sign, value = label.replace("＝", "=").partition("=")
         found.append((trimmed(name), sign, trimmed(value)))
     return found
+
+
+def has_several_labels(text: str) -> bool:
+    """Return whether a text that should be one `name=value` has more labels, like `role=db zone=b`."""
+    return sum(1 for _, sign, _ in parse_labels(text) if sign) > 1

@@ -92,10 +92,12 @@ class LabelType(PairType):
     """One label. Several in one value are refused, because they would become one label that no agent has."""
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[str, str]:
-        from common.text.pairs import parse_labels
+        from common.text.pairs import has_several_labels
 
-        if sum(1 for _, sign, _ in parse_labels(str(value)) if sign) > 1:
-            self.fail(f"{value!r} has several labels; give --label once for each.", param, ctx)
+        if has_several_labels(str(value)):
+            is_argument = isinstance(param, click.Argument)
+            advice = "give each as its own argument" if is_argument else "give --label once for each"
+            self.fail(f"{value!r} has several labels; {advice}.", param, ctx)
         return super().convert(value, param, ctx)
 
 

@@ -14,6 +14,7 @@ from common.features.notifications.receivers import NotifyValue, list_receivers
 from common.features.stage5.rates import CEILING, Rate
 from common.features.stage5.run_warnings import two_rates
 from common.text.durations import duration_text
+from common.text.pairs import has_several_labels
 from common.text.patterns import lazy_pattern
 from common.text.phrases import phrase
 
@@ -146,7 +147,11 @@ def strategy_warning(task: TaskSpec) -> str:
 
 
 def label_mistakes(path: Path, labels: Mapping[str, str]) -> Iterator[Mistake]:
-    """Yield the names and values that other tools would read as a pattern or a negation."""
+    """Yield the values that hold further labels, and the texts that other tools read as a pattern or a negation."""
+    for name, value in labels.items():
+        if has_several_labels(f"{name}={value}"):
+            english = "the value {} has further labels; give each its own entry"
+            yield Mistake((*path, name), value, phrase("job.several-labels", english, repr(value)))
     english = (
         "{} is compared as plain text, without patterns or negation, so probably no agent matches it. "
         "Give the agents that you mean a common label, and write that in `labels`"

@@ -14,7 +14,7 @@ from click.core import ParameterSource
 from common.domain.errors import NotAllowed, Unavailable
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Refused, Unreachable
-from dts_tools.cli.options import SECONDS, LabelType, PairType, json_option, tasks_option
+from dts_tools.cli.options import SECONDS, LabelType, json_option, tasks_option
 from dts_tools.output.console import print_json, print_note, print_table
 from stage5_ops.base.data_option import data_option, default_path
 from stage5_ops.base.image import RUN_AGENT, in_image
@@ -240,7 +240,7 @@ def revoke(agent: str, as_json: bool, **where: Any) -> None:
 
 @click.command(short_help="Change the labels of a joined agent.")
 @click.argument("agent", metavar="ID")
-@click.argument("labels", metavar="[NAME=VALUE]...", type=PairType(), nargs=-1)
+@click.argument("labels", metavar="[NAME=VALUE]...", type=LabelType(), nargs=-1)
 @click.option("--remove", metavar="NAME", multiple=True, help="A label to remove. Can be repeated.")
 @enrollment_options
 def label(agent: str, labels: Sequence[tuple[str, str]], remove: Sequence[str], as_json: bool, **where: Any) -> None:

@@ -7,6 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field, field_validator, model_valida
 
 from common.domain.parsing.names import LabelName, LabelValue
 from common.features.queries.overview import AGENT_LABEL
+from common.text.pairs import has_several_labels
 
 AGENT_ID = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"
 MAX_SECONDS = 366 * 86_400
@@ -21,6 +22,13 @@ def _not_reserved(labels: Collection[str]) -> Collection[str]:
     return labels
 
 
+def _one_label_each(labels: dict[str, str]) -> dict[str, str]:
+    for name, value in labels.items():
+        if has_several_labels(f"{name}={value}"):
+            raise ValueError(f"the value of {name} has further labels; give each its own entry")
+    return labels
+
+
 class LabelChange(BaseModel):
     """A change of an agent's labels. Those that it does not name stay."""
 
@@ -30,6 +38,7 @@ class LabelChange(BaseModel):
     remove: list[LabelName] = Field(default_factory=list, max_length=MAX_LABELS, description="names of labels")
 
     _check_labels = field_validator("labels", "remove")(_not_reserved)
+    _check_values = field_validator("labels")(_one_label_each)
 
     @model_validator(mode="after")
     def _set_or_removed(self) -> Self:
@@ -56,6 +65,7 @@ class NewJoinToken(BaseModel):
     server: bool = Field(default=False, description="whether it is for a further server, which gets every key")
 
     _check_labels = field_validator("labels")(_not_reserved)
+    _check_values = field_validator("labels")(_one_label_each)
 
     @model_validator(mode="after")
     def _one_agent_per_name(self) -> Self:

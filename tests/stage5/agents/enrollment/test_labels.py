@@ -22,6 +22,15 @@ def test_labels_change_and_a_repeated_join_keeps_them(api: ConsoleApp, admin: st
     assert "revoked" in ask(api, admin, "POST", LABELS, remove=["role"]).json["detail"]
 
 
+@pytest.mark.parametrize("value", ["db， zone=b", "db zone=b"])
+def test_a_value_with_a_further_label_is_refused(api: ConsoleApp, admin: str, value: str) -> None:
+    join(api, new_token(api, admin))
+    for path in (LABELS, "/api/v1/join-tokens"):
+        refused = ask(api, admin, "POST", path, labels={"role": value})
+        assert (refused.status_code, "further labels" in refused.text) == (422, True)
+    assert ask(api, admin, "POST", LABELS, labels={"role": "main db", "option": "a=b"}).status_code == 200
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("typed", ["role=db, zone=b", "role=db， zone=b"])
 def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens, typed: str) -> None:

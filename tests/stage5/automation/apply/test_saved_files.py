@@ -36,4 +36,7 @@ def test_a_job_from_windows_runs_once_for_a_value_with_and_without_a_blank(tmp_p
         server.succeeds("run", "pay", "-p", "shop=north ", "--wait")
         assert "has done this work" in server.succeeds("run", "pay", "-p", "shop=north", code=4)
         assert "2099-01-08T15:59:59" in server.succeeds("job", "get", "pay", "--json")
+        assert "several labels" in server.succeeds("agent", "label", "w2", "role=db， zone=b", code=2)
+        (jobs / "pay.yaml").write_text((JOB % ledger).replace("{zone: b}", '{role: "db， zone=b"}'), "utf-8")
+        assert "further labels" in server.succeeds("apply", jobs, "--source", "jobs", code=2)
     assert ledger.read_bytes() == b"[north]\n" + (jobs / "shops.txt").read_bytes()
