@@ -19,7 +19,7 @@ from common.executors.context import ExecutorContext
 from common.executors.directory import AttemptDirectories, remove_directory
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
-from common.executors.incomplete_inputs import IncompleteInput, check_inputs
+from common.executors.incomplete_inputs import IncompleteInput, check_inputs, watch_folders
 from common.executors.needs import NeedsWriter
 from common.executors.observed import check_killed_programs
 from common.executors.process import run_process
@@ -172,6 +172,7 @@ class CommandRunner:
             if adapt:
                 command = adapt(command)
             chown_failure = self.chown_to_task_user(directory, dependency_results_dir, task.paths.files)
+            watch_folders(incomplete_inputs)
             process_groups = self._context.enclosures
             result = chown_failure or run_process(command, cancelled, output, process_groups, start)
             explained = explain(result) if explain else result

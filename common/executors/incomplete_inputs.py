@@ -2,8 +2,10 @@
 
 Such an entry is a symbolic link to nothing, so no command can work on half of its data. A script can ignore that error,
 as in `echo "$(wc -l < output)"`. But the kernel records when a link was followed, in the link's access time.
+Programs like `find` and `grep -r` skip links silently, so listing the entry's folder counts as a read, too.
 """
 
+import contextlib
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -17,16 +19,17 @@ class IncompleteInput:
     """An entry of $TASK_NEEDS that can't be read."""
 
     link: Path
-    """The link whose access time shows a read."""
     why: str
+    is_searched: bool = False
+    """Whether the command gives its name to `find`, which leaves no trace."""
 
     def was_read(self) -> bool:
-        """Return whether a process has tried to open the entry."""
-        try:
-            return self.link.lstat().st_atime > 0
-        except OSError:
-            # The task may delete its inputs.
-            return False
+        """Return whether a process has tried to open or copy the entry."""
+        return self.is_searched or _was_accessed(self.link)
+
+    def was_listed(self) -> bool:
+        """Return whether a process has listed the folder of the entry."""
+        return _was_accessed(self.link.parent)
 
     def is_watched(self) -> bool:
         """Return False if its file system records no access times."""
@@ -38,23 +41,42 @@ class IncompleteInput:
 
 def withhold(entry: Path, why: str) -> IncompleteInput:
     """Create an unreadable entry, like $TASK_NEEDS/extract/output. `why` continues its name. Raises OSError."""
-    # `ls -l` touches the entry itself. Only following it touches this second link.
-    link = entry.with_name(f".{entry.name}")
-    link.symlink_to("incomplete")
-    os.utime(link, (0, 0), follow_symlinks=False)
-    entry.symlink_to(link.name)
-    return IncompleteInput(link, f"$TASK_NEEDS/{entry.parent.name}/{entry.name} {why}")
+    entry.symlink_to("incomplete")
+    os.utime(entry, (0, 0), follow_symlinks=False)
+    return IncompleteInput(entry, f"$TASK_NEEDS/{entry.parent.name}/{entry.name} {why}")
+
+
+def watch_folders(inputs: Sequence[IncompleteInput]) -> None:
+    """Reset the access times of the folders. Call it just before the command starts, because the agent lists them."""
+    for incomplete in inputs:
+        with contextlib.suppress(OSError):
+            os.utime(incomplete.link.parent, (0, 0), follow_symlinks=False)
 
 
 def check_inputs(result: Result, inputs: Sequence[IncompleteInput]) -> Result:
     """Return the result of an attempt, which is a final failure if the attempt has read one of these inputs."""
     if read := [incomplete for incomplete in inputs if incomplete.was_read()]:
-        result = result.incomplete(_summary(read))
-        # A retry would get the same input.
-        return replace(result, retryable=False) if result.charged else result
+        return _final_failure(result, _summary(read))
+    if listed := [incomplete for incomplete in inputs if incomplete.was_listed()]:
+        advice = "The command has listed that folder. If it needs only other entries, name them"
+        return _final_failure(result, f"{_summary(listed)}. {advice}")
     if inputs and result.reason is Reason.EXIT_CODE and not inputs[0].is_watched():
         return result.with_note(_summary(inputs))
     return result
+
+
+def _was_accessed(path: Path) -> bool:
+    try:
+        return path.lstat().st_atime > 0
+    except OSError:
+        # The task may delete its inputs.
+        return False
+
+
+def _final_failure(result: Result, why: str) -> Result:
+    result = result.incomplete(why)
+    # A retry would get the same input.
+    return replace(result, retryable=False) if result.charged else result
 
 
 def _summary(inputs: Sequence[IncompleteInput]) -> str:

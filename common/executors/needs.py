@@ -122,10 +122,12 @@ class NeedsWriter:
         with output.open("wb") as file:
             missing = self._copy(result.read, file, is_http_call=result.is_http_call) if result.read else ""
         if not missing:
+            # `grep -r` and `find -type f` skip a link, so they don't read the text twice.
+            (folder / "log").symlink_to(output.name)
             return None
         output.rename(folder / "log")
         _write_line(folder / "truncated", missing)
-        return withhold(output, f"is incomplete: {missing}")
+        return withhold(output, f"is incomplete: {missing}. If a part is enough, read `log` instead")
 
     def _copy(self, read: Callable[[int], OutputPart], file: BinaryIO, *, is_http_call: bool) -> str:
         """Copy an output to the file. Returns what is missing, or ''."""

@@ -63,3 +63,4 @@ def _write_result(need: Record, folder: Path) -> None:
         del files["returned"]
     for name, value in files.items():
         (folder / name).write_bytes(b"" if value is None else f"{value}\n".encode())
+    (folder / "log").symlink_to("output")

@@ -18,7 +18,7 @@ from common.executors.commands import CommandRunner, marker_variables
 from common.executors.context import ExecutorContext
 from common.executors.directory import remove_directory
 from common.executors.failures import machine_failure
-from common.executors.incomplete_inputs import check_inputs
+from common.executors.incomplete_inputs import check_inputs, watch_folders
 from common.executors.observed import check_killed_programs
 from common.executors.outcomes import explained, read_outcome
 from common.executors.progress.files import exists
@@ -67,7 +67,9 @@ class WorkerRunner:
             return self._run(_Call(task, cancelled, output, key, None))
         try:
             call = _Call(task, cancelled, output, key, self._commands.short_path(needs))
-            return check_inputs(self._commands.chown_to_task_user(needs) or self._run(call), incomplete)
+            chown_failure = self._commands.chown_to_task_user(needs)
+            watch_folders(incomplete)
+            return check_inputs(chown_failure or self._run(call), incomplete)
         finally:
             remove_directory(needs)
 

@@ -1,15 +1,18 @@
 """NeededArtifacts: downloads the files of needed tasks to $TASK_NEEDS/NAME/artifacts/."""
 
 import hashlib
+import re
 from base64 import b64decode
 from collections.abc import Sequence
+from dataclasses import replace
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from common.clock import Clock
 from common.contracts import Cancellation
 from common.domain.errors import Rejected, Unavailable
 from common.domain.needed import NeededUpload
-from common.domain.task import Task
+from common.domain.task import Task, TaskSpec
 from common.executors.incomplete_inputs import IncompleteInput, withhold
 from common.executors.input_wait import InputWait
 from stage5_ops.agents.artifacts.server import KnownLimits, Server
@@ -22,6 +25,7 @@ FOLDER, KEPT, MISSING = "artifacts", "artifactsKept", "artifactsMissing"
 FIRST_PAUSE, LONGEST_PAUSE = 0.05, 1.0
 RECONNECT = 30.0
 """After an outage of the server, an upload looks abandoned until its agent is back. Seconds to wait for that."""
+_FIND = re.compile(r"""^[^#\n]*\bfind\s[^#\n|;]*TASK_NEEDS["}]*/([^/\s"]+)"?/artifacts\b""", re.MULTILINE)
 
 
 class _CancelledError(Exception):
@@ -44,9 +48,22 @@ class NeededArtifacts:
         download = _Download(self._server, own, task.spec.timeout, cancelled, self._clock)
         try:
             uploads = task.granted_needs.uploads if task.granted_needs else download.list_uploads()
-            return download.into(directory, uploads)
+            withheld = download.into(directory, uploads)
         except _CancelledError:
             return []
+        return [replace(entry, is_searched=_is_searched(entry, task.spec)) for entry in withheld]
+
+
+def _is_searched(entry: IncompleteInput, spec: TaskSpec) -> bool:
+    """Return whether the command starts `find` at these artifacts, and does not handle missing ones.
+
+    `find` neither follows nor reads a link that it gets by name, so only the text shows it. An empty folder in place of
+    the link would show it, but then `rsync --delete` would empty its target before the step fails.
+    """
+    text = spec.content if isinstance(spec.content, str) else "\n".join(spec.content)
+    if KEPT in text or MISSING in text:
+        return False
+    return any(fnmatchcase(entry.link.parent.name, step) for step in _FIND.findall(text))
 
 
 class _Download:

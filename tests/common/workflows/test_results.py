@@ -78,6 +78,9 @@ def after_cut_output(
         'echo "$(wc -l < $TASK_NEEDS/a/output) lines"',
         "#!/bin/sh\ncat $TASK_NEEDS/*/output | wc -l",
         "cd $TASK_NEEDS/a; if [ -s output ]; then cat output; fi",
+        "find $TASK_NEEDS -type f -name output | xargs cat | wc -l",
+        "grep -r ERROR $TASK_NEEDS || true",
+        "cp -r $TASK_NEEDS/a/output .",
     ],
 )
 def test_a_step_that_reads_a_cut_output_fails_however_it_treats_the_error(
@@ -93,7 +96,7 @@ def test_a_step_that_reads_a_cut_output_fails_however_it_treats_the_error(
 def test_a_step_that_reads_only_the_log_of_a_cut_output_succeeds(
     flow: WorkflowHarness, tmp_path: Path, is_call: bool
 ) -> None:
-    command = "cd $TASK_NEEDS/a; ls -l > /dev/null; test -s truncated; grep -c 'cut by dts' log  # not a/output"
+    command = "cd $TASK_NEEDS/a; cat ../*/status > /dev/null; test -s truncated; grep -c 'cut by dts' log  # not a/output"
     result, output = after_cut_output(flow, tmp_path, command, is_call=is_call)
     assert (result.status, result.error, result.warnings, output) == (Status.SUCCESS, "", (), "1\n")
 
@@ -117,14 +120,14 @@ def test_an_output_whose_end_never_arrives_fails_its_reader(
     assert output == "one\ntw\n... the end of this output did not reach dts ...\n"
     assert (result.status, result.error) == (
         Status.FAILED,
-        "$TASK_NEEDS/a/output is incomplete: its end did not reach dts",
+        "$TASK_NEEDS/a/output is incomplete: its end did not reach dts. If a part is enough, read `log` instead",
     )
 
 
 def test_an_output_with_a_filled_gap_fails_its_reader(flow: WorkflowHarness, tmp_path: Path) -> None:
     start(flow, "wc -l < $TASK_NEEDS/a/output")
     flow.ends("a", output="x" * (PAGE - 20) + gap_filler(5000) + "last\n")
-    assert run(flow, tmp_path)[0].error.endswith("output is incomplete: a part of it did not reach dts")
+    assert "output is incomplete: a part of it did not reach dts" in run(flow, tmp_path)[0].error
 
 
 def test_a_shortened_output_has_whole_lines_after_a_mark(flow: WorkflowHarness) -> None:

@@ -75,6 +75,29 @@ def test_each_reader_of_a_cut_output_fails_and_a_step_that_only_waits_succeeds(r
     assert runs.ledger() == ["waits 2000000"]
 
 
+def test_a_step_that_walks_past_a_cut_output_fails_and_log_is_always_there(runs: Runs) -> None:
+    walk = "find $TASK_NEEDS -type f -name output | xargs cat | wc -l"
+    status = 'echo "$TASK_NAME $(cat $TASK_NEEDS/*/status)" >> "$LEDGER"'
+    alarm = 'echo "$TASK_NAME $(tail -1 $TASK_NEEDS/*/log)" >> "$LEDGER"'
+    worker = {"type": "CALL", "content": "os:system", "reuse": True, "needs": "cut"}
+    errors = runs.run(
+        {
+            "cut": {"content": "seq 50000", "outputLimit": "64KiB"},
+            "whole": {"content": "seq 5"},
+            "find": {"content": walk, "needs": "cut", "retries": 2},
+            "worker-find": worker | {"args": [walk]},
+            "status": {"content": status, "needs": "cut"},
+            "worker-status": worker | {"args": [status]},
+            "alarm-cut": {"content": alarm, "needs": "cut"},
+            "alarm-whole": {"content": alarm, "needs": "whole"},
+            "grep": {"content": 'echo "grep $(grep -rhx 5 $TASK_NEEDS)" >> "$LEDGER"', "needs": "whole"},
+        }
+    )
+    assert errors.keys() == {"find", "worker-find"}
+    assert all("has listed that folder" in error and "read `log`" in error for error in errors.values())
+    assert runs.ledger() == ["alarm-cut 50000", "alarm-whole 5", "grep 5", "status SUCCESS", "worker-status SUCCESS"]
+
+
 def test_a_cut_download_fails_its_reader_and_the_named_limit_keeps_it_whole(runs: Runs, export_url: str) -> None:
     source = {"http": {"url": export_url}, "outputLimit": "64KiB"}
     count = {"content": COUNT, "needs": "source"}
@@ -94,10 +117,11 @@ def test_a_step_whose_artifacts_are_not_all_kept_fails_without_a_retry(runs: Run
             "source": {"content": f'cd "$TASK_ARTIFACTS"; {leave}; echo source >> "$LEDGER"', "retries": 2},
             "next": {"content": count.format("artifacts/"), "needs": "source"},
             "always": {"content": count.format("artifacts/"), "needs": "source", "when": "always"},
+            "find": {"content": 'find "$TASK_NEEDS"/source/artifacts -type f', "needs": "source", "when": "always"},
             "rescue": {"content": count.format("artifactsKept"), "needs": "source", "when": "always"},
         }
     )
-    assert errors.keys() == {"source", "always"}
+    assert errors.keys() == {"source", "always", "find"}
     assert all(why in error for error in errors.values())
     assert runs.ledger() == ["rescue", "source"]
 
