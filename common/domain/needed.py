@@ -6,6 +6,9 @@ from typing import NamedTuple, Protocol
 
 from common.domain.status import Status
 
+MASKED_ANSWER, RESUMED = "masked-answer", "resumed"
+"""Why a stored output is not the task's whole data. The first is also the kind of a warning."""
+
 
 class OutputPart(Protocol):
     """What agents use of a LogPage. A Task holds these results, so this module can't import that of LogPage."""
@@ -38,6 +41,8 @@ class NeededResult:
     """Whether a secret in its value was replaced."""
     is_http_call: bool = False
     """Whether its output is the answer of a URL. That is data, while a command's output is often only a log."""
+    output_flaw: str = ""
+    """MASKED_ANSWER, RESUMED or ''."""
 
 
 class NeededUpload(NamedTuple):

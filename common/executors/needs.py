@@ -10,7 +10,7 @@ from typing import BinaryIO, TypeVar
 from common.clock import SystemClock
 from common.contracts import Cancellation
 from common.domain.errors import Unavailable
-from common.domain.needed import GrantedNeeds, NeededResult, OutputPart
+from common.domain.needed import MASKED_ANSWER, RESUMED, GrantedNeeds, NeededResult, OutputPart
 from common.domain.output import truncation_marker
 from common.domain.responses import LogPage
 from common.domain.task import Task
@@ -28,6 +28,12 @@ _MIB = 1_048_576
 _GAP_MARK = b" bytes did not reach dts ..."
 """Ends the line that stands in a log in place of output that the store has lost."""
 MISSING_END = b"\n... the end of this output did not reach dts ...\n"
+_FLAWS = {
+    MASKED_ANSWER: "dts has replaced a secret in that answer with ***. If the text is not secret, give it to the call "
+    "in `env`. Otherwise download it with a command into $TASK_ARTIFACTS",
+    RESUMED: "that task continued from the progress of an earlier attempt, and this is only what its last attempt "
+    "printed. Let it write the data to $TASK_ARTIFACTS at its end",
+}
 
 
 class _CancelledError(Exception):
@@ -121,6 +127,7 @@ class NeedsWriter:
         output = folder / "output"
         with output.open("wb") as file:
             missing = self._copy(result.read, file, is_http_call=result.is_http_call) if result.read else ""
+        missing = missing or _FLAWS.get(result.output_flaw, result.output_flaw)
         if not missing:
             # `grep -r` and `find -type f` skip a link, so they don't read the text twice.
             (folder / "log").symlink_to(output.name)

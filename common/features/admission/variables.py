@@ -20,7 +20,7 @@ class When(Enum):
     SUBMITS = "with `submits`"
     REUSE = "with `reuse`"
     PARAMETER = "for each parameter of the job or step"
-    LARGE_VALUE = "if a step gets a list, an object or a large value"
+    LARGE_VALUE = "if a step gets a list, an object, an item or another step's value"
     SCHEDULE = "if a schedule has started the run"
     AFTER = "if `after` has started the run"
     ROLLOUT = "in a job that a step with `onEach` runs"

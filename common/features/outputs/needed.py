@@ -9,7 +9,7 @@ from redis import Redis
 
 from common.domain.batches import batches
 from common.domain.ids import name_of
-from common.domain.needed import NeededResult
+from common.domain.needed import MASKED_ANSWER, RESUMED, NeededResult
 from common.domain.responses import LogPage
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
@@ -18,6 +18,7 @@ from common.features.outputs.attempt_logs import LogReader
 from common.features.stage5.secret_values import MASKED
 from common.features.stage5.trust import gives
 from common.store.keys import Keys
+from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
 from dts_client.marks import plain_returned
 
@@ -25,7 +26,10 @@ PAGE = 1_048_576
 """How many bytes of output to read with one command, so that Redis serves other clients in between."""
 MAX_TASKS_PER_READ = 50
 """How many tasks to read with one request. Each task may have returned a value of 64 KiB."""
-FIELDS = ("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type")
+FIELDS = (
+    *("status", "exitCode", "attempt", "reason", "stub", "trusted", "outputBytes", "logBytes", "gaps", "type"),
+    *("warnings", "progressInfo"),
+)
 ReadLog = Callable[[str, int, int, int], LogPage]
 """Like TaskReader.read_log."""
 
@@ -43,6 +47,8 @@ class NeededFields(NamedTuple):
     log_bytes: str | None
     gaps: str | None
     type: str | None
+    warnings: str | None
+    progress_info: str | None
 
 
 class NeededResults:
@@ -124,5 +130,23 @@ def needed_result(
     returned = returned and plain_returned(fields.type, returned)
     masked = f'"{MASKED}"' in (fields.gaps or "")
     return NeededResult(
-        name, status, code, returned or "", read if ran else None, large_value=returned is None, masked=masked
+        name,
+        status,
+        code,
+        returned or "",
+        read if ran else None,
+        large_value=returned is None,
+        masked=masked,
+        output_flaw=_output_flaw(fields) if status is Status.SUCCESS else "",
     )
+
+
+def _output_flaw(fields: NeededFields) -> str:
+    """Return why the output of a successful task is not its whole data, or ''."""
+    if f'"{MASKED_ANSWER}"' in (fields.warnings or ""):
+        return MASKED_ANSWER
+    if not fields.progress_info:
+        return ""
+    progress = json_object(fields.progress_info)
+    first_attempt = progress.get("since", progress.get("attempt"))
+    return RESUMED if isinstance(first_attempt, int) and first_attempt < int(fields.attempt or 0) else ""

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, cast
 
+from common.domain.needed import MASKED_ANSWER
 from common.domain.task_limits import MOST_WARNINGS
 from common.features.stage5.jobs.repeat import Repeat, repeat_text
 from common.features.stage5.teams.projects import without_project_prefix
@@ -204,9 +205,15 @@ def _from_executor(record: Mapping[str, Any]) -> str:
         ARGS_DROPPED: dropped_arguments_warning(),
         ARGUMENT_TYPE: phrase("run-warning.argument-type", "{}", message),
         SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
+        MASKED_ANSWER: masked_answer(),
         ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
     }
     return phrases.get(record["kind"], message)
+
+
+def masked_answer() -> str:
+    """Return the warning of a call whose stored answer differs from the one that it has received."""
+    return phrase("run-warning.masked-answer", "a secret in the answer was masked, so no step can read it as `output`")
 
 
 def _about_start(record: Mapping[str, Any]) -> str:

@@ -15,6 +15,7 @@ from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.secrets.leaks import LeakFinder
+from stage5_ops.agents.values.executor import has_value
 from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
 
 VARIABLE = "TASK_ARTIFACTS"
@@ -22,7 +23,9 @@ _UNSET = "$TASK_ARTIFACTS is not set, because the server has no archive. Set one
 
 
 def has_artifacts(task: Task) -> bool:
-    """Return whether a running attempt has put anything into its $TASK_ARTIFACTS."""
+    """Return whether a running attempt has put anything into its $TASK_ARTIFACTS, or into its $TASK_RETURN."""
+    if has_value(task):
+        return True
     try:
         with os.scandir(task.spec.env[VARIABLE]) as entries:
             return any(entries)

@@ -126,6 +126,7 @@ def _result(need: protocol.Needed, read: Callable[[int], LogPage] | None) -> Nee
         need.large_value,
         need.masked,
         need.is_http_call,
+        need.output_flaw,
     )
 
 

@@ -8,9 +8,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from common.contracts import Cancellation, Executor, Output
+from common.domain.needed import MASKED_ANSWER
 from common.domain.result import Reason, Result, failure
+from common.domain.status import Status
 from common.domain.task import Task
 from common.executors.failures import machine_failure
+from common.features.stage5.run_warnings import masked_answer
 from stage5_ops.access.secrets.forms import printed_forms
 from stage5_ops.agents.secrets.files import Owner, secret_files
 from stage5_ops.agents.secrets.output import MaskedOutput
@@ -49,7 +52,7 @@ class SecretsExecutor:
         outputs = _masked_outputs(task, output, forms)
         masker = ResultMasker(forms)
         try:
-            return _masked_result(self.executor.run(task, cancelled, outputs[0]), task, masker)
+            result = _masked_result(self.executor.run(task, cancelled, outputs[0]), task, masker)
         # The runner would log it with its message, which may have a secret.
         except BaseException as error:  # noqa: BLE001
             trace = masker.error("".join(traceback.format_exception(error)))
@@ -59,6 +62,10 @@ class SecretsExecutor:
         finally:
             for masked in outputs:
                 masked.flush()
+        if task.spec.http and result.status is Status.SUCCESS and any(masked.has_masked for masked in outputs):
+            # An answer is data. This warning makes the steps fail that read it.
+            return result.warn(MASKED_ANSWER, masked_answer())
+        return result
 
 
 def _masked_outputs(task: Task, output: Output, forms: set[str]) -> list[MaskedOutput]:

@@ -28,6 +28,7 @@ class MaskedOutput:
         """How many of the held bytes are written already. They are kept because a piece may begin in them."""
         self._covered = 0
         """Where in the held bytes the last mask that was written ends."""
+        self.has_masked = False
 
     def write(self, data: bytes) -> None:
         data = self._held + data
@@ -49,6 +50,7 @@ class MaskedOutput:
             if stop > written:
                 if start >= covered or covered < written:
                     parts += [data[written:start], self._mask]
+                    self.has_masked = True
                 written = covered = stop
         parts.append(data[written:until])
         kept = max(0, until - CONTEXT)

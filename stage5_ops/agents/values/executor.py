@@ -1,6 +1,7 @@
 """ValuesExecutor: gives a command $TASK_PARAMS and $TASK_RETURN, and reads the value that it returns."""
 
 import os
+import re
 import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack, closing
@@ -10,11 +11,12 @@ from pathlib import Path
 from common.contracts import Cancellation, Executor, Output
 from common.domain.result import Reason, Result
 from common.domain.status import Status
-from common.domain.task import Task
+from common.domain.task import Task, TaskSpec
 from common.domain.task_limits import CALL
 from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
 from common.features.admission.variable_mistakes import return_warning
+from common.features.stage5.jobs.parameter_names import variable_of
 from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
 from stage5_ops.agents.secrets.files import Owner
@@ -24,6 +26,15 @@ from stage5_ops.base.gaps import MASK, masked_gaps
 
 RETURN, PARAMS = "TASK_RETURN", "TASK_PARAMS"
 _FILE = "return"
+_PARAMETER = re.compile("PARAM_[A-Z][A-Z0-9_]{0,62}")
+
+
+def has_value(task: Task) -> bool:
+    """Return whether a running attempt has written anything to its $TASK_RETURN."""
+    try:
+        return os.lstat(task.spec.env[RETURN]).st_size > 0
+    except (KeyError, OSError):
+        return False
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +55,7 @@ class ValuesExecutor:
 
     def _run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         spec = task.spec
-        if not (spec.returns or spec.kwargs) or spec.type == CALL:
+        if spec.type == CALL or not (spec.returns or spec.kwargs or _small_values(spec)):
             return self.executor.run(task, cancelled, output)
         if refusal := refusal_of_variables(spec):
             return refusal
@@ -77,16 +88,31 @@ class ValuesExecutor:
             return replace(result, returned_json=value, gaps_json=gaps)
 
 
+def _small_values(spec: TaskSpec) -> dict[str, str]:
+    """Return the parameters that have come only in variables, by their names in lower case."""
+    if spec.http:
+        return {}
+    variables = set(filter(_PARAMETER.fullmatch, spec.env))
+    variables -= {*map(variable_of, spec.kwargs), *spec.secrets, *spec.secret_files}
+    return {variable.removeprefix("PARAM_").lower(): spec.env[variable] for variable in variables}
+
+
 def _prepared(task: Task, directory: Path, owner: Owner | None, large_values: LargeValues) -> Task:
     """Fill the directory, give it to the task's user, and return the task with the variables that name it."""
     spec, params = task.spec, directory / "params"
     env = {**spec.env, RETURN: str(directory / _FILE)} if spec.returns else dict(spec.env)
-    if spec.kwargs:
+    small_values = _small_values(spec)
+    if spec.kwargs or small_values:
         params.mkdir()
         env[PARAMS] = str(params)
+    # They are files too, so that a script still works when they grow.
+    for name, text in small_values.items():
+        (params / name).write_bytes(os.fsencode(text))
     for name, value in spec.kwargs.items():
         file = params / Path(name).name
         file.write_bytes(as_text(value).encode())
+        if file.name != file.name.lower():
+            file.with_name(file.name.lower()).symlink_to(file.name)
         large_values.watch(name, file)
         # Without the variable, a script would take a large value for an empty one.
         env.setdefault(f"PARAM_{name.upper()}", f"@{file}")

@@ -49,5 +49,5 @@ class LargeValues:
 def _does_not_fit(name: str) -> str:
     return (
         f"${variable_of(name)} can't hold its value: a variable takes at most 64 KiB (512 KiB in all), and no NUL. "
-        f'Read the file "$TASK_PARAMS/{name}" instead'
+        f'Read the file "$TASK_PARAMS/{name.lower()}" instead, which has a value of any size'
     )

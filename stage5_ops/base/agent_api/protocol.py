@@ -394,6 +394,7 @@ class Needed(Model):
     large_value: bool = False
     masked: bool = False
     is_http_call: bool = False
+    output_flaw: str = ""
 
 
 class NeededOutputAnswer(Log):

@@ -96,7 +96,9 @@ def test_a_step_that_reads_a_cut_output_fails_however_it_treats_the_error(
 def test_a_step_that_reads_only_the_log_of_a_cut_output_succeeds(
     flow: WorkflowHarness, tmp_path: Path, is_call: bool
 ) -> None:
-    command = "cd $TASK_NEEDS/a; cat ../*/status > /dev/null; test -s truncated; grep -c 'cut by dts' log  # not a/output"
+    command = (
+        "cd $TASK_NEEDS/a; cat ../*/status > /dev/null; test -s truncated; grep -c 'cut by dts' log  # not a/output"
+    )
     result, output = after_cut_output(flow, tmp_path, command, is_call=is_call)
     assert (result.status, result.error, result.warnings, output) == (Status.SUCCESS, "", (), "1\n")
 

@@ -24,12 +24,12 @@ class Runs:
     """Runs workflows whose commands have the path of the ledger in $LEDGER."""
 
     def __init__(self, site: Site, folder: Path) -> None:
-        self.site, self._ledger = site, folder / "ledger"
-        self._ledger.touch()
+        self.site, self.ledger_file = site, folder / "ledger"
+        self.ledger_file.touch()
 
     def run(self, steps: Steps) -> dict[str, Any]:
         """Return the errors of the steps that have failed, each in its first attempt."""
-        env = {"LEDGER": str(self._ledger)}
+        env = {"LEDGER": str(self.ledger_file)}
         with self.site.client() as client:
             self.last = client.submit_workflow({name: step | {"env": env} for name, step in steps.items()})
             run = client.wait_for_workflow(self.last, 120)
@@ -39,7 +39,7 @@ class Runs:
         return {task["name"]: task["error"] for task in failed}
 
     def ledger(self) -> list[str]:
-        return sorted(self._ledger.read_text().splitlines())
+        return sorted(self.ledger_file.read_text().splitlines())
 
 
 @pytest.fixture
@@ -98,6 +98,21 @@ def test_a_step_that_walks_past_a_cut_output_fails_and_log_is_always_there(runs:
     assert runs.ledger() == ["alarm-cut 50000", "alarm-whole 5", "grep 5", "status SUCCESS", "worker-status SUCCESS"]
 
 
+@pytest.mark.needs("root", "bwrap", "user namespaces")
+def test_only_the_commands_own_walk_counts_with_a_user_and_in_a_sandbox(own_site: Site, tmp_path: Path) -> None:
+    runs = Runs(own_site, tmp_path)
+    env = {"DTS_USERS": "", "DTS_TASK_USER": "nobody", "DTS_PYTHON": "/usr/bin/python3"}
+    agent = own_site.join("box", env=env)
+    steps: Steps = {"cut": {"content": "seq 50000", "outputLimit": "64KiB"}}
+    for name, command in {"walk": "find $TASK_NEEDS -type f", "status": "cat $TASK_NEEDS/*/status"}.items():
+        steps[f"{name}-user"] = {"content": command, "needs": "cut"}
+        steps[f"{name}-sandbox"] = {"content": command, "needs": "cut", "sandbox": True}
+        worker = {"type": "CALL", "content": "os:system", "args": [command], "reuse": True}
+        steps[f"{name}-worker"] = {**worker, "needs": "cut"}
+    assert runs.run(steps).keys() == {"walk-user", "walk-sandbox", "walk-worker"}
+    agent.stop()
+
+
 def test_a_cut_download_fails_its_reader_and_the_named_limit_keeps_it_whole(runs: Runs, export_url: str) -> None:
     source = {"http": {"url": export_url}, "outputLimit": "64KiB"}
     count = {"content": COUNT, "needs": "source"}
@@ -141,6 +156,58 @@ def test_a_large_value_reaches_a_command_whole_or_fails_it(runs: Runs, tmp_path:
     assert errors.keys() == {"variable", "script", "returned"}
     assert all('"$TASK_PARAMS/ids"' in errors[name] for name in ("variable", "script"))
     assert runs.ledger() == ["20000"]
+
+
+def test_the_file_of_a_parameter_has_a_value_of_any_size(runs: Runs) -> None:
+    count = 'echo "$TASK_NAME $(wc -w < "$TASK_PARAMS/{}")" >> "$LEDGER"'
+    assert not runs.run(
+        {
+            "few": {"content": 'seq 5 > "$TASK_RETURN"', "returns": "text"},
+            "many": {"content": 'seq 20000 > "$TASK_RETURN"', "returns": "text"},
+            "small": {"content": count.format("userids"), "params": {"userIds": {"task": "few"}}},
+            "large": {"content": count.format("userids"), "params": {"userIds": {"task": "many"}}},
+            "list": {"content": '(seq -s " " 20000; echo 1 2) > "$TASK_RETURN"', "returns": "lines"},
+            "each": {"content": 'wc -w < "$TASK_PARAMS/item" >> "$LEDGER"', "forEach": {"task": "list"}},
+        }
+    )
+    assert runs.ledger() == ["2", "20000", "large 20000", "small 5"]
+
+
+def test_a_download_that_masking_has_changed_fails_its_reader(runs: Runs, export_url: str, tmp_path: Path) -> None:
+    (tmp_path / "sums.txt").write_text("dept;sum\nreporting;5\n")
+    with runs.site.client() as client:
+        client.put_secret("login", "reporting", any_task=True)
+    source: dict[str, Any] = {"http": {"url": export_url.replace("export", "sums"), "headers": {"User": "$USER_NAME"}}}
+    source |= {"secrets": {"USER_NAME": "login"}}
+    readers = {"count": {"content": COUNT, "needs": "source"}}
+    errors = runs.run({"source": source, **readers})
+    assert (errors.keys(), "replaced a secret in that answer" in errors["count"]) == ({"count"}, True)
+    assert not runs.run({"source": source | {"http": source["http"] | {"url": export_url}}, **readers})
+    assert runs.ledger() == ["count 50000"]
+
+
+def test_a_resumed_step_does_not_pass_on_its_own_half(runs: Runs) -> None:
+    resume = 'last=$(cut -d/ -f1 "$TASK_PROGRESS" || true); '
+    report = 'echo "$((last + 1))/2" > "$TASK_PROGRESS"; test $TASK_ATTEMPT = 2'
+    retried = {"retries": 3, "retryDelay": 0}
+    ledger = {"env": {"LEDGER": str(runs.ledger_file)}}
+    value = {"content": 'echo "$TASK_NAME $PARAM_V" >> "$LEDGER"', **ledger}
+    steps: Steps = {
+        "half": {"content": f'{resume}echo row >> "$TASK_RETURN"; {report}', "returns": "text", **retried},
+        "after-half": value | {"params": {"v": {"task": "half"}}},
+        "whole": {"content": f'{resume}{report}; echo all > "$TASK_RETURN"', "returns": "text", **retried},
+        "after-whole": value | {"params": {"v": {"task": "whole"}}},
+        "source": {"content": f"{resume}echo row; {report}", **retried},
+        "count": {"content": COUNT, "needs": "source", **ledger},
+        "bar": {"content": f"echo row; {report}", **retried},
+        "after-bar": {"content": COUNT.replace("source", "bar"), "needs": "bar", **ledger},
+    }
+    with runs.site.client() as client:
+        run = client.wait_for_workflow(client.submit_workflow(steps), 120)
+    errors = {task["name"]: task["error"] for task in run["tasks"] if task["status"] == "FAILED"}
+    assert errors.keys() == {"half", "count"}
+    assert all("continued from the progress" in error for error in errors.values())
+    assert runs.ledger() == ["after-bar 1", "after-whole all"]
 
 
 def test_a_killed_background_program_fails_its_task_but_a_helper_does_not(runs: Runs) -> None:

@@ -116,4 +116,5 @@ def _needed(task_id: str, result: NeededResult) -> protocol.Needed:
         large_value=result.large_value,
         masked=result.masked,
         is_http_call=result.is_http_call,
+        output_flaw=result.output_flaw,
     )

@@ -29,7 +29,8 @@ def _input_of(history: History, task_id: str, folder: Path) -> dict[str, object]
     folder.mkdir()
     writer = NeedsWriter(folder, NotCancelled())  # type: ignore[arg-type]
     warnings = writer.write(lambda: NeededResults(history.redis, history.keys).of(task))
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.glob("*/*")} | {"warnings": warnings}
+    files = {str(path.relative_to(folder)): path.read_bytes() for path in folder.glob("*/*") if path.is_file()}
+    return files | {"warnings": [entry.why for entry in warnings]}
 
 
 def _is_ready(history: History, task_id: str) -> bool:
