@@ -181,7 +181,8 @@ def test_a_download_that_masking_has_changed_fails_its_reader(runs: Runs, export
     source |= {"secrets": {"USER_NAME": "login"}}
     readers = {"count": {"content": COUNT, "needs": "source"}}
     errors = runs.run({"source": source, **readers})
-    assert (errors.keys(), "replaced a secret in that answer" in errors["count"]) == ({"count"}, True)
+    assert errors.keys() == {"count"}
+    assert "replaced a secret in that answer" in errors["count"]
     assert not runs.run({"source": source | {"http": source["http"] | {"url": export_url}}, **readers})
     assert runs.ledger() == ["count 50000"]
 
