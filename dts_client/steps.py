@@ -99,6 +99,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._lineage = Lineage()
         self._followers = frozenset[str]()
         """The functions of the steps that were written to follow this one: for its failure, or in a discarded copy."""
+        self._later = frozenset[str]()
+        """The functions of all steps that were written to follow this one."""
         self._last: Step[object] | None = None
         """The last step of the workflow in which this one was sent."""
         self._check_needs()
@@ -255,7 +257,8 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(f"{self._function}: no step uses the parameter {name!r}. Pass param({name!r}) to one")
 
     def _check_followers(self, steps: Collection[Step[object]]) -> None:
-        followers = {function for step in steps for function in step._followers}
+        # Whoever submits a rollback or a clean-up expects it to bring the work that it waits for.
+        followers = {function for step in steps for function in (step._later if self._undoes else step._followers)}
         if left_out := followers - {step._function for step in steps}:
             raise InvalidTask(
                 f"the step {min(left_out)} would not run, because {self._function} does not need it. "
@@ -265,6 +268,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
+            step._later |= {self._function}
             if self._lineage.is_discarded or self._task.get("when") in ("failure", "always"):
                 step._followers |= {self._function}
 

@@ -9,11 +9,10 @@ from functools import cache
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.task import Submission, TaskSpec
 from common.domain.tracing import caller
-from common.features.admission.variable_mistakes import relies_on
+from common.features.admission.variable_mistakes import needs_scheduled_time
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
 from common.features.notifications.receivers import secrets_of_receivers
-from common.features.schedules.runs import SCHEDULED_AT
 from common.features.stage5.flows.budget import check_budget
 from common.features.stage5.jobs.job_run import JobRun, MayBeRun
 from common.features.stage5.jobs.origin import Origin
@@ -227,12 +226,11 @@ def _check_scheduled_time(work: Work) -> None:
         return
     english = (
         "the job {0} reads TASK_SCHEDULED_AT, which is empty in a run that no schedule starts. "
-        "Start it with `dts schedule run`, or give the job `params: {{day: {{type: date, default: today}}}}` "
-        "and read PARAM_DAY instead"
+        "Give the job `params: {{day: {{type: date, default: today}}}}`, and read PARAM_DAY instead. "
+        "If it has a schedule, `dts schedule run` can also start it"
     )
     for task in work.tasks:
-        # The condition of a step may exclude such runs.
-        if (run := _run_of(task)) and vars(task).get("only_if") in (None, True) and relies_on(task, SCHEDULED_AT):
+        if (run := _run_of(task)) and needs_scheduled_time(task):
             raise work.refusal(phrase("job.scheduled-at", english, run.job_id))
 
 

@@ -106,8 +106,8 @@ def _command_mistakes(path: Path, task: TaskSpec) -> Iterator[Mistake]:
 
 
 def _pipe_mistakes(path: Path, task: TaskSpec, script: str) -> Iterator[Mistake]:
-    """A script with its own interpreter is exempt, because dts does not give it `pipefail`."""
-    if not interpreter_of(script) and has_racy_condition(script):
+    has_pipefail = not interpreter_of(script) and "+o pipefail" not in script
+    if has_pipefail and has_racy_condition(script):
         english = (
             "`grep -q` closes its pipe at the first match, so this condition can be false despite a match. "
             "Leave out `-q` and `-m`, and write `| grep TEXT > /dev/null`"

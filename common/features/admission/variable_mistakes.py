@@ -48,6 +48,11 @@ def variable_mistakes(path: Path, task: TaskSpec, around: Collection[When] = ())
             yield from unless_ignored(task, Kind.VARIABLE, Mistake((*path, "content"), name, why))
 
 
+def needs_scheduled_time(task: TaskSpec) -> bool:
+    """Return whether the task can only work in a scheduled run. The condition of a step may exclude all others."""
+    return vars(task).get("only_if") in (None, True) and relies_on(task, "TASK_SCHEDULED_AT")
+
+
 def relies_on(task: TaskSpec, name: str) -> bool:
     """Return whether the script reads a variable of dts that it neither sets nor tests itself."""
     if task.http:

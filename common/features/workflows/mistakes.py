@@ -12,6 +12,7 @@ from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
+from common.features.workflows.hidden_failures import hidden_failures
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.rollbacks import unclear_rollbacks
 from common.features.workflows.step_spec import WorkflowTaskSpec
@@ -71,6 +72,7 @@ def task_mistakes(
             for mistake in plain_references((*path, *field.split(".")), values, sources):
                 yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     path_of_steps = next(iter(tasks), ())[:-1]
+    yield from hidden_failures(path_of_steps, steps)
     yield from unclear_rollbacks(path_of_steps, steps)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
 
@@ -86,20 +88,12 @@ def step_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskS
     if step.stop_after and step.on_each and not (step.at_once or step.limits):
         english = "stops nothing if all machines start together; add `atOnce`, like `atOnce: 1`"
         yield Mistake((*path, "stopAfter"), "stopAfter", phrase("effect.stop-after", english))
-    if step.needs:
-        yield from _needs_mistakes(path, step, tasks)
+    if step.needs and step.when != "success":
+        yield from _handler_mistakes(path, step, tasks)
 
 
-def _needs_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:
+def _handler_mistakes(path: Path, step: WorkflowTaskSpec, tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:
     needed = [tasks[*path[:-1], name] for name in step.needs]
-    if step.when == "success":
-        if all(need.when != "success" and need.needs for need in needed) and not _uses_results(step):
-            english = (
-                "this step runs whether or not the work before {} has failed. "
-                "Add that work to `needs`, or write `when: always`"
-            )
-            yield Mistake((*path, "needs"), "needs", phrase("effect.needs-clean-up", english, step.needs[0]))
-        return
     if step.when == "failure" and not any(map(_can_fail_run, _steps_that_start(step, needed, tasks))):
         english = "a failure of {} does not start this step; remove `allowFailure` there, or need another step"
         yield Mistake((*path, "when"), "when", phrase("effect.allowed-failure", english, step.needs[0]))
@@ -135,7 +129,3 @@ def _can_fail_run(step: TaskSpec) -> bool:
 def _continues(step: WorkflowTaskSpec, source: TaskSpec) -> bool:
     """Return whether both are parts of one clean-up or rollback, which can't go on if its first part fails."""
     return source.when == step.when and getattr(source, "only_if", None) in (None, True, step.only_if)
-
-
-def _uses_results(step: WorkflowTaskSpec) -> bool:
-    return "TASK_NEEDS" in str(step.content) or any(reference.task for reference in step.references.values())

@@ -1,7 +1,7 @@
 """Finds the mistakes in a valid job: places where a task would not get the value that its author meant."""
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from difflib import get_close_matches
 from itertools import islice
 
@@ -9,9 +9,10 @@ from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import label_mistakes
 from common.features.admission.http_mistakes import lists_in_texts
 from common.features.admission.mistake import MOST, Advice, Mistake, Path, unless_ignored
-from common.features.admission.variable_mistakes import loads_variables, unset_variables
+from common.features.admission.variable_mistakes import loads_variables, needs_scheduled_time, unset_variables
 from common.features.admission.variables import BASH_VARIABLES, VARIABLES, When
 from common.features.schedules.mistakes import mistakes_of_schedule, schedule_mistakes, unless_imported
+from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.expansion import MACHINE
 from common.features.workflows.function_names import tasks_by_path
@@ -97,6 +98,14 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
     if after := definition.after:
         constants = {name: value for name, value in after.params.items() if name not in after.references}
         yield from plain_references(("after", "params"), constants, {"from": parameters, "task": _AnyName()})
+        yield from _times_of_follower(tasks)
+
+
+def _times_of_follower(tasks: Mapping[Path, TaskSpec]) -> Iterator[Mistake]:
+    english = "a run that `after` starts has no TASK_SCHEDULED_AT. Read a date parameter from `after.params`"
+    for path, task in tasks.items():
+        if needs_scheduled_time(task):
+            yield Mistake((*path, "content"), SCHEDULED_AT, phrase("job.follower-time", english))
 
 
 def _possible_conditions(job: Job) -> set[When]:

@@ -191,3 +191,13 @@ def test_a_clone_of_a_workflow_is_as_right_or_wrong_as_the_workflow(clone: Calla
 def test_a_chain_can_have_a_thousand_copied_steps() -> None:
     chain = reduce(lambda last, _: scale.step(1).options(retries=1).after(last), range(999), scale.step(1))
     assert len(tasks_of(chain)) == 1000
+
+
+@pytest.mark.parametrize("when", ["always", "failure"])
+def test_a_clean_up_or_rollback_is_not_submitted_without_the_work(when: Any) -> None:
+    set_up = numbers.step(1)
+    work = scale.step(1).after(set_up)
+    undo = pair.step(1, 2).options(when=when, undoes=[set_up])
+    with pytest.raises(InvalidTask, match="shop:scale would not run"):
+        undo.submit()
+    assert sorted(tasks_of(work)) == ["numbers", "pair", "scale"]

@@ -39,6 +39,7 @@ def test_a_branch_that_depends_on_it_is_refused(content: str) -> None:
         "curl -s localhost | grep -q ok || exit 3",
         "if test -e a; then curl -s localhost | grep -q ok; fi",
         "if ls | grep my-query; then date; fi",
+        "set +o pipefail; if dpkg -l | grep -q nginx; then echo yes; fi",
         "ssh db 'mount | grep -q /mnt && date'",
         "#!/bin/sh\nif dpkg -l | grep -q nginx; then echo yes; fi",
         "if redis-cli ping | grep -q PONG; then date; fi  # dts: ignore[pipe]",

@@ -213,6 +213,7 @@ SCRIPTS = [
 CASES = [*TIMES, *FIELDS, *STEPS, *SCRIPTS]
 
 ELSEWHERE = {
+    "effect.needs-alarm": "stage5/automation/jobs/flows/test_undoes.py",
     "param.digits": "stage5/automation/jobs/test_parameters.py",
     "shell.quiet-grep": "stage5/automation/jobs/flows/test_refused_mistakes.py",
     "schedule.bare-cron-line": "stage5/migrations/test_crontab_lines.py",

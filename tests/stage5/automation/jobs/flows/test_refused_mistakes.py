@@ -57,6 +57,7 @@ MISTAKES = [
     (steps(content=WRITE, needs=["work"], delay=60), "counts from the submission"),
     (steps(content=WRITE, when="always"), "starts at once"),
     (task(f"if seq 1000000 | grep -q 7; then {WRITE}; fi"), "false despite a match"),
+    (task("ls /data/$TASK_SCHEDULED_AT") | {"after": "other"}, "has no TASK_SCHEDULED_AT"),
     (task(retryDelay=60), "has no effect without retries"),
     (task(retries=1, retryDelay=60, maxRetryDelay=30), "is cut to"),
     (task(env={"TASK_ID": "mine"}), "dts overwrites this variable"),
