@@ -31,6 +31,8 @@ class EscapingTask:
     def __init__(self, directory: Path) -> None:
         self._pids = directory / "pids"
         self.content = f"echo $$ >> {self._pids}; {ESCAPE.format(pids=self._pids)} [ $TASK_ATTEMPT -gt 1 ] || sleep 60"
+        # Its second attempt ends at once, and leaves its daemons to the agent.
+        self.content += "  # dts: ignore[background]"
 
     def pids(self, count: int) -> list[int]:
         """Wait until so many processes run."""

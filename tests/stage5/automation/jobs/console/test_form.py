@@ -171,7 +171,8 @@ def test_a_list_is_sent_back_unchanged_and_typed_commas_get_a_warning(
 
 
 def test_a_description_and_a_range_have_a_line_each(browser: Browser, backend: ConsoleBackend) -> None:
-    put(backend, "report", REPORT | {"params": {"rows": {"type": "integer", "min": 1, "description": "Rows per page"}}})
+    rows = {"type": "integer", "min": 1, "description": "Rows per page"}
+    put(backend, "report", {"params": {"rows": rows}, "task": {"content": "./report"}})
     assert re.findall('<span class="below">(.*?)<', browser.get("/jobs/report").text) == [
         "Rows per page",
         "At least 1.",
