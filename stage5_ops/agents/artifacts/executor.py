@@ -15,7 +15,6 @@ from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.secrets.leaks import LeakFinder
-from stage5_ops.agents.values.executor import has_value
 from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
 
 VARIABLE = "TASK_ARTIFACTS"
@@ -24,11 +23,18 @@ _UNSET = "$TASK_ARTIFACTS is not set, because the server has no archive. Set one
 
 def has_artifacts(task: Task) -> bool:
     """Return whether a running attempt has put anything into its $TASK_ARTIFACTS, or into its $TASK_RETURN."""
-    if has_value(task):
+    if _has_value(task):
         return True
     try:
         with os.scandir(task.spec.env[VARIABLE]) as entries:
             return any(entries)
+    except (KeyError, OSError):
+        return False
+
+
+def _has_value(task: Task) -> bool:
+    try:
+        return os.lstat(task.spec.env["TASK_RETURN"]).st_size > 0
     except (KeyError, OSError):
         return False
 

@@ -29,14 +29,6 @@ _FILE = "return"
 _PARAMETER = re.compile("PARAM_[A-Z][A-Z0-9_]{0,62}")
 
 
-def has_value(task: Task) -> bool:
-    """Return whether a running attempt has written anything to its $TASK_RETURN."""
-    try:
-        return os.lstat(task.spec.env[RETURN]).st_size > 0
-    except (KeyError, OSError):
-        return False
-
-
 @dataclass(frozen=True, slots=True)
 class ValuesExecutor:
     """Wraps the executor of one type, which finds the variables in the `env` of a copy of the task. Thread-safe."""
