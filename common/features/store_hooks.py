@@ -17,12 +17,12 @@ from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_t
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
 from common.features.stage5.jobs.approval import waiting_text
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job, start_fields, warning_fields
+from common.features.stage5.outdated_agents import why_outdated
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
 from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
-from common.features.upgrades.agents import why_outdated
 
 if TYPE_CHECKING:
     from redis import Redis
