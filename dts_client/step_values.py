@@ -1,6 +1,7 @@
 """Checks and encodes the values that a step gets."""
 
 from enum import Enum
+from typing import Any
 
 from dts_client.encoding import encode
 from dts_client.hints import Hint, is_named_tuple, is_pydantic
@@ -21,6 +22,12 @@ def _is_rebuilt(kind: type) -> bool:
 
 def as_constant(value: object) -> object:
     """Return a value as JSON that the server does not read as a reference."""
-    if isinstance(sent := encode(value), dict) and sent.keys() & {"task", "from"}:
+    sent: Any = encode(value)
+    if looks_like_reference(sent):
         return {MARK: "dict", "value": list(map(list, sent.items()))}
     return sent
+
+
+def looks_like_reference(value: object) -> bool:
+    """Return whether the server could take this JSON for a reference to a step or a parameter."""
+    return isinstance(value, dict) and not value.keys().isdisjoint(("task", "from"))

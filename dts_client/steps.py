@@ -24,7 +24,7 @@ from dts_client.options import Composed, StepOptions, check_options, merged
 from dts_client.signatures import by_keyword, check_signature
 from dts_client.step_copies import Lineage
 from dts_client.step_marks import item_names
-from dts_client.step_values import as_constant, other_class
+from dts_client.step_values import as_constant, looks_like_reference, other_class
 
 if TYPE_CHECKING:
     from dts_client.client import Client
@@ -88,8 +88,11 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(f"{name}: {odd[0]} can't get a result or an item. Rename it to a name like page_2")
         constants = {key: value for key, value in kwargs.items() if key not in late}
         self._params = _params_of(self._called, late, f"{name}: ")
-        call = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
+        call: dict[str, Any] = {"type": "CALL", "content": name, "args": args, "kwargs": constants}
         call |= encode_arguments(function, args, constants, f"{name}: ")
+        # The server refuses such an argument as a misplaced reference, unless it is declared as encoded data.
+        if data := [key for key, value in (*enumerate(args), *constants.items()) if looks_like_reference(value)]:
+            call["encoded"] = list(dict.fromkeys([*call.get("encoded", ()), *data]))
         self._task = task_document(merged(options_of(function), call))
         self._items: Placeholder | list[Any] | None = None
         self._after: tuple[Step[object], ...] = ()

@@ -70,11 +70,17 @@ def task_mistakes(
             yield from _steps_in_call((*path, "http"), task.http, sources["task"])
         for field, values in data.items():
             for mistake in plain_references((*path, *field.split(".")), values, sources):
-                yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
+                if not _is_encoded(task, mistake.path[len(path) :]):
+                    yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
     path_of_steps = next(iter(tasks), ())[:-1]
     yield from hidden_failures(path_of_steps, steps)
     yield from unclear_rollbacks(path_of_steps, steps)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
+
+
+def _is_encoded(task: TaskSpec, place: Path) -> bool:
+    """Return whether this place is in an argument that a Python program has declared as data."""
+    return place[0] in ("args", "kwargs") and place[1] in map(str, task.encoded)
 
 
 def _steps_in_call(path: Path, call: HttpCall, steps: Collection[str]) -> Iterator[Mistake]:
