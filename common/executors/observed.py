@@ -15,12 +15,14 @@ _LONGEST_NAMES = 300
 
 def check_killed_programs(result: Result, spec: TaskSpec) -> Result:
     """Return a success as a failure if background processes were killed, unless the task opts out of that."""
-    if result.status is not Status.SUCCESS or not result.killed_programs or Kind.BACKGROUND in ignored(spec.content):
+    # The container of `podman run -d` keeps running without its monitor.
+    programs = [name for name in result.killed_programs if name != "conmon"]
+    if result.status is not Status.SUCCESS or not programs or Kind.BACKGROUND in ignored(spec.content):
         return result
     # A script may start a timer like `(sleep 60; ...) &` and later `kill` it. The leftover `sleep` is harmless.
     if result.killed_programs == ("sleep",) and "kill " in str(spec.content):
         return result
-    return result.incomplete(_killed_programs_error(result.killed_programs, spec))
+    return result.incomplete(_killed_programs_error(programs, spec))
 
 
 def with_dropped_arguments(result: Result, spec: TaskSpec) -> Result:

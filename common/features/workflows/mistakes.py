@@ -13,7 +13,7 @@ from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
 from common.features.workflows.hidden_failures import hidden_failures
-from common.features.workflows.plain_references import plain_references
+from common.features.workflows.plain_references import Sources, plain_references
 from common.features.workflows.rollbacks import unclear_rollbacks
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
@@ -68,19 +68,20 @@ def task_mistakes(
                 yield from label_mistakes((*path, "onEach"), dict.fromkeys(task.on_each, ""))
         if task.http:
             yield from _steps_in_call((*path, "http"), task.http, sources["task"])
-        for field, values in data.items():
-            for mistake in plain_references((*path, *field.split(".")), values, sources):
-                if not _is_encoded(task, mistake.path[len(path) :]):
-                    yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
+        yield from _references_in_data(path, task, data, sources)
     path_of_steps = next(iter(tasks), ())[:-1]
     yield from hidden_failures(path_of_steps, steps)
     yield from unclear_rollbacks(path_of_steps, steps)
     yield from slower_rates(tasks, fastest_rates(tasks.values()))
 
 
-def _is_encoded(task: TaskSpec, place: Path) -> bool:
-    """Return whether this place is in an argument that a Python program has declared as data."""
-    return place[0] in ("args", "kwargs") and place[1] in map(str, task.encoded)
+def _references_in_data(path: Path, task: TaskSpec, data: Mapping[str, object], sources: Sources) -> Iterator[Mistake]:
+    """Yield the constants that look like references, except the arguments that Python has declared as encoded data."""
+    encoded = {(field, str(key)) for field in ("args", "kwargs") for key in task.encoded}
+    for field, values in data.items():
+        for mistake in plain_references((*path, *field.split(".")), values, sources):
+            if mistake.path[len(path) :][:2] not in encoded:
+                yield from unless_ignored(task, Kind.PLAIN_TEXT, mistake)
 
 
 def _steps_in_call(path: Path, call: HttpCall, steps: Collection[str]) -> Iterator[Mistake]:

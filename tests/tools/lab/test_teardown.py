@@ -25,11 +25,11 @@ import os, sys, time
 from pathlib import Path
 from stage1_mvp.agent.safety import fence
 
-fence.be_called(fence.FENCE)
+fence.set_process_name(fence.FENCE_PROCESS_NAME)
 parent = os.getpid()
 if os.fork():
     time.sleep(1000)
-fence.be_called(fence.AGENT)
+fence.set_process_name(fence.AGENT_PROCESS_NAME)
 Path(sys.argv[1], "there").touch()
 while os.getppid() == parent or sys.argv[2:]:
     time.sleep(0.01)

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 from itertools import chain, pairwise, product
 from random import Random
 from typing import Any
@@ -55,6 +56,9 @@ def all_cases(seeds: int) -> Iterator[tuple[str, list[Event]]]:
         random = Random(seed)
         shape = Shape.generate(random)
         yield f"release {seed}", release_case(shape, random)
+        # Since 0.26.0, a rollback on machines is refused without `undoes`. Releases before 0.22.0 refuse that field.
+        shape_of_today = replace(shape, undoes=("deploy",) if shape.undo else ())
+        yield f"release with undoes {seed}", release_case(shape_of_today, Random(seed))
         for step in ("staging", "deploy", "check"):
             if shape.undo and shape.place(step):
                 yield f"release {seed} fails in {step}", failing_step_case(shape, step)

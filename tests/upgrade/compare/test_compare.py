@@ -85,7 +85,7 @@ def test_it_finds_the_habits_that_a_release_has_disturbed(tmp_path: Path) -> Non
 def test_the_checkout_does_not_differ_from_itself(tmp_path: Path) -> None:
     cases = dict(all_cases(2))
     with comparing(CHECKOUT, CHECKOUT, tmp_path) as comparison:
-        for name in ("release 1", "schedule 1", "docs/rollouts.md 1", "output 1"):
+        for name in ("release with undoes 1", "schedule 1", "docs/rollouts.md 1", "output 1"):
             old, new = comparison.play(cases[name])
             assert {fact.topic for facts in old for fact in facts} >= {"answer", "ran", "status"}, name
             assert not find_differences(cases[name], old, new), name

@@ -46,7 +46,7 @@ def test_secrets_needs_and_artifacts_work_and_the_fence_ends_a_sandbox(site: Sit
     site.wait_for(agent.join(site.url, site.token()))
     assert site.request("PUT", "/api/v1/secrets/db", {"value": "very-secret", "anyTask": True}).status < 300
     make = "echo $$ ${#DB} $(wc -c <$FILE); echo A >$TASK_ARTIFACTS/a; echo $DB >$TASK_RETURN"
-    use = "import os; print(os.getpid()); os.system('cd $TASK_NEEDS/make; cat output artifacts/a returned')"
+    use = "import os; print(os.getpid()); os.system('cd $TASK_NEEDS/make; cat output artifacts/a masked')"
     tasks: dict[str, dict[str, object]] = {
         "make": {"content": make, "secrets": {"DB": "db"}, "secretFiles": {"FILE": "db"}, "sandbox": True},
         "use": {"content": use, "type": "PYTHON", "needs": ["make"], "sandbox": True},
