@@ -65,6 +65,8 @@ def test_a_step_that_names_a_trusted_job_is_no_reason_to_warn(strict: Office) ->
 
 
 def test_a_label_that_no_agent_has_is_a_reason_unless_a_parameter_chooses_it(strict: Office) -> None:
+    # Labels count only once a scheduler has led.
+    strict.store.defer([], "leader", 1)
     (warning,) = placement(apply(strict, "root", BACKUP | {"task": PLAIN | {"labels": {"pool": "db"}}}))
     assert warning.endswith("no agent has the labels pool=db")
     chosen = {"params": {"pool": {"choices": ["db"]}}, "task": PLAIN | {"labels": {"pool": {"from": "pool"}}}}
