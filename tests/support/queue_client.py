@@ -67,7 +67,8 @@ class QueueClient:
     def succeeded(self, *task_ids: str, within: float = WITHIN) -> list[Task]:
         """Wait until all tasks have succeeded."""
         tasks = [self.ended(task_id, within) for task_id in task_ids]
-        assert [(task.task_id, task.result) for task in tasks if task.status is not Status.SUCCESS] == []
+        failed = [(task.task_id, task.result) for task in tasks if task.status is not Status.SUCCESS]
+        assert not failed, failed
         return tasks
 
     def ran(self, **fields: Any) -> Task:

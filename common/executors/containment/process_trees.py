@@ -47,6 +47,8 @@ class ProcessTrees:
         self._children_fd = adopted
         self.lock = threading.Lock()
         self.active_trees: set[ProcessTree] = set()
+        self.earlier_orphans: set[int] = set()
+        """The orphans that were alive when the last attempt ended, and so may be of that one."""
 
     def open(self) -> None:
         if self.reaper is None:
@@ -135,11 +137,15 @@ class ProcessTree:
     def count_alive(self) -> int:
         if self._trees.has_no_orphans() and not read_process(self.main_pid):
             return 0
-        return len(self.pids())
+        with self._trees.lock:
+            return len(self._members().keys() | self._own_orphans())
 
     def pids(self) -> set[int]:
+        """Leave out orphans that another attempt may have left, so that this one does not fail because of them."""
         with self._trees.lock:
-            return self._members().keys() | self._own_orphans()
+            orphans = self._own_orphans()
+            are_own = orphans.isdisjoint(self._trees.earlier_orphans)
+            return self._members().keys() | (orphans if are_own else set())
 
     def approximate_pids(self) -> set[int]:
         if self._trees.has_no_orphans():
@@ -187,7 +193,8 @@ class ProcessTree:
     def release(self, exit_code: int | None = None) -> bool:
         with self._trees.lock:
             self._trees.active_trees.discard(self)
-            return self._trees.reaper is not None and not self._trees.unattributed_orphans()
+            self._trees.earlier_orphans = self._trees.unattributed_orphans()
+            return self._trees.reaper is not None and not self._trees.earlier_orphans
 
     def _members(self) -> dict[int, int]:
         """Return the pgid of each live process of the attempt, by pid."""
@@ -201,5 +208,5 @@ class ProcessTree:
         return {pid: table[pid].pgid for pid in with_descendants(roots, table) if pid in table and pid not in excluded}
 
     def _own_orphans(self) -> set[int]:
-        """Return the orphans if this is the only running attempt, because then they must be its own."""
+        """Return the orphans if this is the only running attempt, because then no other can need them."""
         return self._trees.unattributed_orphans() if self._trees.active_trees == {self} else set()

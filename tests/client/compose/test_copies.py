@@ -49,7 +49,7 @@ def refused_line(send: Callable[[], object]) -> str:
     """Return the line of this file that the refusal names."""
     with pytest.raises(InvalidTask, match="has returned a changed copy") as caught:
         send()
-    found = re.search(r"in line (\d+) of (\S+)", str(caught.value))
+    found = re.search(r"in line (\d+) of (.+) has returned", str(caught.value))
     assert found
     return linecache.getline(found[2], int(found[1])).partition("#")[0].strip()
 
