@@ -179,6 +179,23 @@ def test_without_control_groups_an_end_is_not_certain_while_there_is_an_unknown_
     assert [pid for pid in early + late if not gone(pid)] == []
 
 
+@pytest.mark.long
+def test_without_control_groups_a_task_does_not_fail_for_the_orphan_of_another(
+    real_client: QueueClient, server: RedisProcess, agents: StartAgent, tmp_path: Path
+) -> None:
+    agents(server.url, cgroups="off").ready()
+    innocent = real_client.push(f"until [ -e {tmp_path}/go ]; do sleep 0.02; done")
+    real_client.running(innocent)
+    escaping = DaemonizingTask(tmp_path, "scrubbed daemons", "sleep 60")
+    guilty = real_client.push(escaping.content)
+    orphans = escaping.pids()
+    real_client.cancel(guilty)
+    real_client.ended(guilty)
+    (tmp_path / "go").touch()
+    real_client.succeeded(innocent)
+    assert [pid for pid in orphans if not gone(pid)] == []
+
+
 @pytest.mark.needs("control groups")
 @pytest.mark.long
 def test_processes_of_a_killed_agent_and_fence_are_ended_by_the_next_boot(
