@@ -60,6 +60,13 @@ class _List(Placeholder):
         self.elements = elements
 
 
+class _Call:
+    """Identifies one call of `step` or `map`. The copies of its step share it."""
+
+    def __init__(self, function: str) -> None:
+        self.function = function
+
+
 _ITEM = _Parameter("item")
 
 
@@ -102,8 +109,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
         self._lineage = Lineage()
         self._followers = frozenset[str]()
         """The functions of the steps that were written to follow this one: for its failure, or in a discarded copy."""
-        self._later = frozenset[str]()
-        """The functions of all steps that were written to follow this one."""
+        self._call = _Call(name)
+        self._later = frozenset[_Call]()
+        """All steps that were written to follow this one."""
         self._last: Step[object] | None = None
         """The last step of the workflow in which this one was sent."""
         self._check_needs()
@@ -260,9 +268,13 @@ class Step(Placeholder, Composed, Generic[R_co]):
             raise InvalidTask(f"{self._function}: no step uses the parameter {name!r}. Pass param({name!r}) to one")
 
     def _check_followers(self, steps: Collection[Step[object]]) -> None:
-        # Whoever submits a rollback or a clean-up expects it to bring the work that it waits for.
-        followers = {function for step in steps for function in (step._later if self._undoes else step._followers)}
-        if left_out := followers - {step._function for step in steps}:
+        followers = {function for step in steps for function in step._followers}
+        left_out = followers - {step._function for step in steps}
+        if self._undoes:
+            # Whoever submits a rollback or a clean-up expects it to bring the work that it waits for.
+            later = {call for step in steps for call in step._later}
+            left_out |= {call.function for call in later - {step._call for step in steps}}
+        if left_out:
             raise InvalidTask(
                 f"the step {min(left_out)} would not run, because {self._function} does not need it. "
                 "Submit that step instead"
@@ -271,7 +283,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
     def _check_needs(self) -> None:
         for step in self._needs():
             step._check_unused()
-            step._later |= {self._function}
+            step._later |= {self._call}
             if self._lineage.is_discarded or self._task.get("when") in ("failure", "always"):
                 step._followers |= {self._function}
 

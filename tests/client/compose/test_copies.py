@@ -201,3 +201,12 @@ def test_a_clean_up_or_rollback_is_not_submitted_without_the_work(when: Any) -> 
     with pytest.raises(InvalidTask, match="shop:scale would not run"):
         undo.submit()
     assert sorted(tasks_of(work)) == ["numbers", "pair", "scale"]
+
+
+def test_a_clean_up_is_not_submitted_without_one_of_two_calls_of_a_function() -> None:
+    set_up = numbers.step(1)
+    europe, america = (scale.step(number).after(set_up) for number in (1, 2))
+    clean_up = pair.step(1, 2).after(europe).options(when="always", undoes=[set_up])
+    with pytest.raises(InvalidTask, match="shop:scale would not run"):
+        clean_up.submit()
+    assert clean_up.after(america).submit().get() == [1, 2]

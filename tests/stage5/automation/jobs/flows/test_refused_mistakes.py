@@ -57,7 +57,7 @@ MISTAKES = [
     (steps(content=WRITE, needs=["work"], delay=60), "counts from the submission"),
     (steps(content=WRITE, when="always"), "starts at once"),
     (task(f"if seq 1000000 | grep -q 7; then {WRITE}; fi"), "false despite a match"),
-    (task("ls /data/$TASK_SCHEDULED_AT") | {"after": "other"}, "has no TASK_SCHEDULED_AT"),
+    (task("ls /data/$TASK_SCHEDULED_AT") | {"after": {"job": "other"}}, "has no TASK_SCHEDULED_AT"),
     (task(retryDelay=60), "has no effect without retries"),
     (task(retries=1, retryDelay=60, maxRetryDelay=30), "is cut to"),
     (task(env={"TASK_ID": "mine"}), "dts overwrites this variable"),
@@ -88,6 +88,7 @@ RIGHT_USES = [
 def test_a_job_with_a_mistake_is_not_stored_and_never_runs(site: Site, tmp_path: Path) -> None:
     ledger = tmp_path / "ledger"
     with site.client() as client:
+        client.put_job("other", task={"content": "true"})
         for job, message in MISTAKES:
             with pytest.raises(Rejected) as refusal:
                 client.put_job("mistaken", **with_ledger(job, ledger))
