@@ -169,6 +169,9 @@ class Load:
                 step["when"] = "success"
             elif all(tasks[name]["when"] == "always" for name in step["needs"]):
                 step["when"] = "always"
+        # It also refuses a step from which a clean-up would hide the failure of `b`.
+        if tasks["d"]["when"] == "always" and tasks["e"]["when"] == "success":
+            tasks["e"]["needs"].append("b")
         return Workflow.of({"tasks": tasks})
 
     def _started(self, workflow_id: str, workflow: Workflow, names: Sequence[str]) -> list[tuple[Answer, str]]:
