@@ -70,6 +70,7 @@ def test_tasks_that_start_together_make_no_request_and_share_no_file(machine: Ma
         "list/status": b"SUCCESS\n",
         "list/exitCode": b"0\n",
         "list/returned": b"[1]\n",
+        "list/log": b"\xff\x00\xc3",
         "list/output": b"\xff\x00\xc3",
     }
     assert machine.sent == []

@@ -61,7 +61,9 @@ def test_a_step_after_a_clean_up_with_undoes_starts_without_a_warning(
     office: Pipelines, fields: dict[str, str], start: str, warns: bool
 ) -> None:
     down = {"needs": "load", "when": "always", **fields}
-    old = office.ended(ETL | {"down": down, "mail": {"needs": ["load", "down"]}, "publish": {"needs": "load"}})
+    # With `undoes` alone, the clean-up also waits for `publish`, whose failure it must not hide.
+    mail = {"needs": ["load", "down", *(["publish"] if list(fields) == ["undoes"] else [])]}
+    old = office.ended(ETL | {"down": down, "mail": mail, "publish": {"needs": "load"}})
     assert any("If that has undone" in warning for warning in office.plan(old, start)["warnings"]) == warns
 
 
