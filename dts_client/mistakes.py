@@ -36,9 +36,11 @@ def warn(*texts: str, prefix: str = "") -> None:
 
 def _application_frame() -> tuple[FrameType, int]:
     """Return the frame that has called dts, and its `stacklevel` for the caller of this function."""
-    frame, level = sys._getframe(1), 1  # noqa: SLF001
+    frame = sys._getframe(1)  # noqa: SLF001
+    level = 1
     while _module_of(frame).startswith(_LIBRARIES) and frame.f_back:
-        frame, level = frame.f_back, level + 1
+        frame = frame.f_back
+        level += 1
     return frame, level
 
 
