@@ -5,7 +5,6 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
-from common.domain.rights import Role
 from common.features.stage5.teams.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
 from stage4_api.api.answer_models import fields_from
@@ -33,7 +32,7 @@ class NewToken(ApiModel):
     )
 
 
-@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token", "warning"])
+@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token"])
 class TokenFields(ApiModel):
     """A token, without its secret."""
 
@@ -42,7 +41,6 @@ class CreatedToken(TokenFields):
     """A new token. `token` is its secret, which can't be shown again."""
 
     token: str
-    warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
 
 
 @fields_from(PublicLink)
@@ -88,8 +86,6 @@ def create_token(context: Context, request: Request) -> Reply:
         jobs = jobs_of_role(wanted.role, wanted.jobs or ())
     except ValueError as error:
         raise Problem(INVALID_BODY, f"jobs: {error}") from None
-    # The token gets the only project of its admin anyway. Naming it keeps the warning to that project.
-    own = sorted(request.rights.projects(Role.ADMIN) or ()) if request.rights else []
     try:
         created = issue(
             context.service,
@@ -98,7 +94,7 @@ def create_token(context: Context, request: Request) -> Reply:
             wanted.days,
             request.actor,
             jobs=jobs,
-            projects=wanted.projects or (own if len(own) == 1 else ()),
+            projects=wanted.projects or (),
         )
     except (NeedsAdmin, NeedsProject):
         raise
