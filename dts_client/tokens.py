@@ -24,16 +24,19 @@ class Tokens:
         jobs: str | Iterable[str] = (),
         days: int | None = None,
         projects: str | Iterable[str] = (),
+        all_projects: bool = False,
     ) -> Document:
         """Create a token, and return it with its secret as `token`. Never sent twice.
 
         `role` is viewer, operator, admin or runner. A runner needs `jobs`: their ids, with * for any text.
-        With `projects`, it has its role only there.
+        With `projects`, it has its role only there. Once a project exists, it needs those, or `all_projects=True`.
         """
         patterns = [jobs] if isinstance(jobs, str) else list(jobs)
         body = {"name": name, "role": role, "days": days, **({"jobs": patterns} if patterns else {})}
         if names := [projects] if isinstance(projects, str) else list(projects):
             body["projects"] = names
+        if all_projects:
+            body["allProjects"] = True
         return self._http.ask("POST", PATH, body, again=False)
 
     def tokens(self) -> list[Document]:

@@ -47,7 +47,9 @@ class ApiSettings:
         None,
         description="the API's token file, written by `dts token add`; changes apply without a restart",
     )
-    api_require_token: bool = Field(False, description="whether the API requires a token even if none exists")
+    api_require_token: bool = Field(
+        False, description="whether the API of stage 4 requires a token even if none exists; stage 5 always does"
+    )
     api_certificate: Path | None = Field(
         None, description="PEM file of the API's certificate; turns HTTPS on; changes apply without a restart"
     )

@@ -55,7 +55,7 @@ class Signer:
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """The session of one browser. `name` is empty before the login, and if the API needs no tokens."""
+    """The session of one browser. `name` is empty before the login."""
 
     id: str
     until: float

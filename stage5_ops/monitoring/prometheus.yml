@@ -1,6 +1,6 @@
 # The configuration of Prometheus for dts. task-api lists the addresses of all processes at /metrics/targets.
 # Copy it to a folder outside of dts. There, change the url of task-api, the file with a token of the role viewer
-# (`dts token add prometheus --role viewer`), and the address of Alertmanager.
+# (`dts token add prometheus --role viewer --all-projects`), and the address of Alertmanager.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

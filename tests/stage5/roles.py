@@ -12,7 +12,9 @@ from typing import Any
 
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
+from tests.stage5.hosting.server.running import AS_OWN_USER
 from tests.stage5.processes import Process, run_dts, start
+from tests.support.admin import ADMIN_TOKEN
 
 WITHIN = 90.0
 
@@ -26,7 +28,8 @@ class Roles:
         self._processes: dict[str, Process] = {}
         self._ready: set[str] = set()
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
-        self._environ = {**inherited, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
+        self.token = environ.get("DTS_API_TOKEN", ADMIN_TOKEN)
+        self._environ = {**inherited, **AS_OWN_USER, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
 
     @property
     def url(self) -> str:
@@ -44,6 +47,7 @@ class Roles:
         for name in names:
             role = name.partition("-")[0]
             own = {f"DTS_{role.upper()}": name, "DTS_HOME": str(self._directory / name), "DTS_LOG_FORMAT": "text"}
+            own |= {"DTS_API_TOKEN": self.token} if role == "api" else {}
             own |= {**(settings or {}), **({"PYTHONPATH": str(source)} if source else {})}
             (log := self._directory / f"{name}.log").write_text("")
             self._processes[name] = process = start(["stage5_ops", role], self._environ | own, self._directory, log)
@@ -96,7 +100,8 @@ class Roles:
         with closing(http.client.HTTPConnection(LOOPBACK, self._port, timeout=30)) as there:
             try:
                 text = None if body is None else json.dumps(body)
-                there.request(method, path, text, {"Content-Type": "application/json"})
+                headers = {"Content-Type": "application/json", "Authorization": f"Bearer {self.token}"}
+                there.request(method, path, text, headers)
                 answer = there.getresponse()
                 return answer.status, json.loads(answer.read() or b"{}")
             except (OSError, http.client.HTTPException):

@@ -1,7 +1,6 @@
 """Passes schedules and their runs through the admission (common.features.admission.admit)."""
 
 from contextlib import suppress
-from dataclasses import replace
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
@@ -27,8 +26,7 @@ def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> No
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
     tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
     around = (schedule, workflow) if workflow else (schedule,)
-    work = Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project)
-    admit(store, replace(work, is_stored=lambda: not _changes_stored(store, schedule_id, schedule)))
+    admit(store, Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project))
 
 
 def refuse_schedule_mistakes(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:

@@ -55,9 +55,7 @@ class LogIn:
             with open_url(Request(url, headers=headers), WITHIN, cookies) as answer:  # noqa: S310
                 keys = re.findall(r'name="form_key" value="([^"]*)"', answer.read().decode())
             form = {"form_key": keys[0] if keys else "", "token": world.api.token, "back": self.path}
-            # An API without tokens has no login.
-            target, body = (url, urlencode(form).encode()) if world.api.token else (world.api.url + self.path, None)
-            with open_url(Request(target, body, headers), WITHIN, cookies) as answer:  # noqa: S310
+            with open_url(Request(url, urlencode(form).encode(), headers), WITHIN, cookies) as answer:  # noqa: S310
                 names.answers.note(self.name, RecordedResponse(urlsplit(answer.url).path))
         except (OSError, HTTPException) as error:
             names.answers.note(self.name, RecordedResponse(getattr(error, "code", 0)))

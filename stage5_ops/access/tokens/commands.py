@@ -17,7 +17,7 @@ from dts_tools.cli.options import api_url_option, json_option, server_option, ta
 from dts_tools.output.console import print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_option import data_option, own_directory
-from stage5_ops.base.target_option import has_server, sees_projects
+from stage5_ops.base.target_option import has_server
 
 if TYPE_CHECKING:
     from stage5_ops.access.tokens.places import Place
@@ -82,6 +82,7 @@ def token() -> None:
     show_envvar=True,
     help="Give the role only in this project. Repeatable.",
 )
+@click.option("--all-projects", is_flag=True, help="Give the role on the whole server, also in future projects.")
 @click.option("--days", type=click.IntRange(1, 36_500), help="Days until it expires.  [default: never]")
 @json_option
 @file_option
@@ -94,6 +95,7 @@ def new(
     *,
     jobs: tuple[str, ...],
     projects: tuple[str, ...],
+    all_projects: bool,
     days: int | None,
     as_json: bool,
     **where: Any,
@@ -113,8 +115,8 @@ def new(
     The `dts` command gets the token from `dts login` or from DTS_API_TOKEN. Other clients send it in the header
     `Authorization: Bearer …`.
 
-    If you are the admin of one project, the tokens that you create belong to that project, and have names like
-    ci@billing.
+    Once the server has a project, a new token needs --project or --all-projects. If you are the admin of one project,
+    the tokens that you create belong to that project, and have names like ci@billing.
 
     \b
     Exit codes: 0 created · 2 the name is invalid or taken, or the file can't be written · 4 not allowed ·
@@ -122,8 +124,10 @@ def new(
     """
     from common.features.stage5.teams.projects import PROJECT_ID
     from common.process.tokens import NAME, jobs_of_role
-    from stage5_ops.access.tokens.places import ApiTokens
+    from stage5_ops.access.tokens.documents import WantedRights
 
+    if all_projects and click.get_current_context().get_parameter_source("projects") is ParameterSource.ENVIRONMENT:
+        projects = ()
     if not NAME.fullmatch(name):
         raise click.BadParameter(f"{name!r} is not a valid name: use up to 64 letters, digits, '.', '_' and '-'.")
     if not all(map(PROJECT_ID.fullmatch, projects)):
@@ -132,8 +136,9 @@ def new(
         jobs = jobs_of_role(role, jobs)
     except ValueError as error:
         raise click.UsageError(f"--job: {error}") from None
+    rights = WantedRights(role=role, jobs=list(jobs), projects=list(projects), allProjects=all_projects)
     with _open(**where) as token_store:
-        created = token_store.create(name, role, days, jobs, projects)
+        created = token_store.create(name, rights, days)
         # Printed before anything else can fail, because this is the only copy.
         if as_json:
             print_json(created)
@@ -141,14 +146,15 @@ def new(
         click.echo(created["token"])
         if warning := token_store.warning():
             print_note(warning)
-        has_projects = isinstance(token_store, ApiTokens) and sees_projects(token_store.api)
-        everywhere = " on the whole server" if has_projects else ""
+    everywhere = " on the whole server" if all_projects else ""
     until = f" until {created['until']}" if created["until"] else ""
     # The patterns are shown, because the shell may have replaced a * by names of files.
     who = f"a runner of {', '.join(jobs)}" if jobs else f"{'a' if role == 'viewer' else 'an'} {role}"
     who += f" in {', '.join(created['projects'])}" if created.get("projects") else everywhere
     named = "" if created["name"] == name else f" Its full name is {created['name']}."
     print_note(f"A token for {who}{until}.{named} It can't be shown again.")
+    if "warning" in created:
+        print_note(f"Warning: {created['warning']}")
 
 
 @token.command(short_help="Print a link that logs a browser in for 30 days.")
@@ -316,7 +322,7 @@ def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) ->
 
         refuse_project(ctx)
         with service_of_directory(data) as service, called_by(current_caller()):
-            yield RedisTokens(service, guarded=True)
+            yield RedisTokens(service)
         return
     with open_tasks(ctx, redis_url) as found:
         if found.api:
@@ -324,4 +330,4 @@ def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) ->
         else:
             from stage5_ops.access.tokens.direct import RedisTokens
 
-            yield RedisTokens(found.service, guarded=False)
+            yield RedisTokens(found.service)

@@ -1,6 +1,6 @@
 """`dts token` without an API. It is apart from places.py, because only this needs a Redis client."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -14,29 +14,33 @@ from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.transports.redis.client import connect
 from stage5_ops.access.tokens import operations
-from stage5_ops.access.tokens.documents import PublicToken
+from stage5_ops.access.tokens.documents import PublicToken, WantedRights
 from stage5_ops.access.tokens.places import STORE_COLUMNS, Row
 
 
 class RedisTokens:
-    """The store itself. `guarded`: whether its API is known to require tokens."""
+    """The store itself."""
 
     title = "the store"
     columns = STORE_COLUMNS
 
-    def __init__(self, service: TaskService, *, guarded: bool) -> None:
+    def __init__(self, service: TaskService) -> None:
         self._service = service
-        self._guarded = guarded
 
-    def create(
-        self, name: str, role: str, days: int | None, jobs: Sequence[str] = (), projects: Sequence[str] = ()
-    ) -> PublicToken:
-        return operations.issue(self._service, name, role, days, "cli", jobs=jobs, projects=projects)
+    def create(self, name: str, rights: WantedRights, days: int | None) -> PublicToken:
+        return operations.issue(
+            self._service,
+            name,
+            rights["role"],
+            days,
+            "cli",
+            jobs=rights["jobs"],
+            projects=rights["projects"],
+            all_projects=rights.get("allProjects", False),
+        )
 
     def warning(self) -> str:
-        if self._guarded:
-            return ""
-        return "It is in the store. An API that runs without tokens stays open: set DTS_API_REQUIRE_TOKEN=true for it."
+        return ""
 
     def read(self) -> tuple[list[PublicToken], list[str]]:
         return operations.StoreTokens.on(self._service).list_tokens(), []

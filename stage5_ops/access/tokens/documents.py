@@ -44,6 +44,7 @@ class PublicToken(TypedDict):
     expired: NotRequired[bool]
     links: NotRequired[list[PublicLink]]
     token: NotRequired[str]
+    warning: NotRequired[str]
 
 
 class WantedRights(TypedDict):
@@ -52,6 +53,7 @@ class WantedRights(TypedDict):
     role: str
     jobs: list[str]
     projects: list[str]
+    allProjects: NotRequired[bool]
 
 
 class TokenCreation(TypedDict):

@@ -1,15 +1,15 @@
 """Which tokens an admin may make and manage. A token's rights say whose it is, never its name."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Collection, Sequence
 
-from common.domain.errors import NeedsAdmin, Rejected
+from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
 from common.domain.rights import EVERYWHERE, Role
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import callers_project, in_scope, is_admin_of, scope
 from common.text.phrases import phrase
-from stage5_ops.access.tokens.documents import TokenRecord
+from stage5_ops.access.tokens.documents import TokenRecord, WantedRights
 from stage5_ops.access.tokens.places import STORED_NAME
-from stage5_ops.base.project_refusals import lacks_role, unknown_project
+from stage5_ops.base.project_refusals import lacks_role, only_for_server, unknown_project
 
 
 def manages(record: TokenRecord) -> bool:
@@ -22,22 +22,43 @@ def manages(record: TokenRecord) -> bool:
     return all(map(is_admin_of, projects or [EVERYWHERE]))
 
 
-def checked_projects(wanted: Sequence[str], role: str, jobs: Sequence[str], known: Container[str]) -> list[str]:
-    """Return the projects of a new token. They default to the caller's project. Raises NeedsAdmin and Rejected."""
-    projects = sorted(set(wanted))
-    if not projects and scope() is not None:
-        projects = [callers_project()]
+def checked_projects(rights: WantedRights, jobs: Sequence[str], known: Collection[str]) -> list[str]:
+    """Return the projects of a new token; none stands for the whole server. Raises NeedsAdmin and Rejected."""
+    projects = _chosen_projects(rights, known)
     for project in projects:
         if not is_admin_of(project):
             raise lacks_role(Role.ADMIN, project)
         if project not in known:
             raise unknown_project(project)
-    if role == Role.ADMIN and DEFAULT_PROJECT in projects:
-        english = "the project default has no admin of its own; name no project to make an admin of the server"
+    if rights["role"] == Role.ADMIN and DEFAULT_PROJECT in projects:
+        english = "the project default has no admin of its own; choose all projects to make an admin of the server"
         raise Rejected(phrase("token.default", english))
     if projects and DEFAULT_PROJECT not in projects:
         _check_job_patterns(jobs, projects)
     return projects
+
+
+def _chosen_projects(rights: WantedRights, known: Collection[str]) -> list[str]:
+    """Return the named projects, or else that of the caller. Once a project exists, all projects must be asked for."""
+    named = sorted(set(rights["projects"]))
+    if rights.get("allProjects"):
+        if named:
+            english = "a token is either for the named projects or for all; choose one"
+            raise NeedsProject(phrase("token.both", english))
+        if not _is_server_admin():
+            raise only_for_server(Role.ADMIN)
+        return []
+    if named:
+        return named
+    if scope() is not None:
+        return [callers_project()]
+    if set(known) - {DEFAULT_PROJECT}:
+        english = (
+            "this server has projects, so choose the token's project, or all projects: "
+            "`--project ID` or `--all-projects` (in the API: `projects` or `allProjects`)"
+        )
+        raise NeedsProject(phrase("token.where", english))
+    return []
 
 
 def _check_job_patterns(patterns: Sequence[str], projects: Sequence[str]) -> None:

@@ -18,6 +18,7 @@ from stage5_ops.access.tokens.places import STORED_NAME
 from stage5_ops.access.tokens.store import MAX_DAYS
 
 _NAME = f"^{STORED_NAME.pattern}$"
+_STAGE_4 = "this API of stage 4 requires no token, so a new one would not protect it. Use `dts server`, or --file"
 
 
 class NewToken(ApiModel):
@@ -28,11 +29,14 @@ class NewToken(ApiModel):
     jobs: list[str] | None = Field(None, description="for a runner: the ids of its jobs, with * for any text")
     days: int | None = Field(None, ge=1, le=MAX_DAYS, description="days until it expires; by default never")
     projects: list[Annotated[str, Field(pattern=f"^{PROJECT_ID.pattern}$")]] | None = Field(
-        None, min_length=1, max_length=100, description="where it has its role; by default where the caller is an admin"
+        None, min_length=1, max_length=100, description="where it has its role; by default the caller's only project"
+    )
+    all_projects: bool = Field(
+        False, description="gives the role on the whole server; once a project exists, this or `projects` is needed"
     )
 
 
-@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token"])
+@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token", "warning"])
 class TokenFields(ApiModel):
     """A token, without its secret."""
 
@@ -41,6 +45,7 @@ class CreatedToken(TokenFields):
     """A new token. `token` is its secret, which can't be shown again."""
 
     token: str
+    warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
 
 
 @fields_from(PublicLink)
@@ -76,11 +81,7 @@ class LoginLink(ApiModel):
 def create_token(context: Context, request: Request) -> Reply:
     """Create a token. Only this answer contains its secret; if the answer is lost, revoke it and create it again."""
     if not request.token:
-        raise Problem(
-            OPEN_API,
-            "this API requires no token, so a new one would not protect it. Use `dts server`; or run "
-            "`dts token add NAME --role admin --redis-url URL`, and start the API with DTS_API_REQUIRE_TOKEN=true",
-        )
+        raise Problem(OPEN_API, _STAGE_4)
     wanted: NewToken = request.body
     try:
         jobs = jobs_of_role(wanted.role, wanted.jobs or ())
@@ -95,6 +96,7 @@ def create_token(context: Context, request: Request) -> Reply:
             request.actor,
             jobs=jobs,
             projects=wanted.projects or (),
+            all_projects=wanted.all_projects,
         )
     except (NeedsAdmin, NeedsProject):
         raise
@@ -115,7 +117,7 @@ def create_login_link(context: Context, request: Request) -> Reply:
     """Create a link that works once, and logs a browser in for 30 days. It replaces the token's earlier link."""
     name = request.path["name"]
     if not request.token:
-        raise Problem(OPEN_API, "this API requires no token, so its console needs no login")
+        raise Problem(OPEN_API, _STAGE_4)
     if not (link := issue_link(context.service, name, request.actor)):
         raise Problem(NOT_FOUND, f"the store has no valid token named {name!r}; create one with `dts token add`")
     return Reply(link, 201, {"Cache-Control": "no-store"})

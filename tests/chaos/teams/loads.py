@@ -90,4 +90,4 @@ class TeamLoad:
 def _operator_token(admin: Client, name: str) -> str:
     # A new name for each try, because a token whose answer was lost can't be read again.
     names = (f"{name}-{number}" for number in itertools.count())
-    return str(answered(lambda: admin.create_token(next(names), "operator"))["token"])
+    return str(answered(lambda: admin.create_token(next(names), "operator", all_projects=True))["token"])

@@ -35,6 +35,9 @@ class Page:
 
     def __init__(self, chrome: Chrome, api: ConsoleApp) -> None:
         self.chrome, self.url = chrome, api.serve()
+        if api.token:
+            name, value = api.admin_cookie()
+            chrome.execute_cdp_cmd("Network.setCookie", {"name": name, "value": value, "url": self.url})
         # Requests of the previous page belong to the previous test.
         chrome.get("about:blank")
         chrome.get_log("browser")  # type: ignore[no-untyped-call]

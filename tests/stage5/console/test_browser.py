@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long
 
 @pytest.fixture
 def page(chrome: Chrome, make_api: MakeApi) -> Iterator[Page]:
-    """A browser with a console without tokens."""
+    """A browser that is logged in as an admin."""
     response = Page(chrome, make_api())
     yield response
     complaints = response.complaints()

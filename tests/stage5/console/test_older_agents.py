@@ -49,7 +49,7 @@ def site(backend: ConsoleBackend, monkeypatch: pytest.MonkeyPatch) -> ConsoleBac
 
 
 def test_status_names_them_and_reports_no_problem(site: ConsoleBackend, make_api: MakeApi) -> None:
-    for shown in (dts(site, "status"), CliRunner().invoke(root, ["status", "--api-url", make_api().serve()])):
+    for shown in (dts(site, "status"), CliRunner().invoke(root, ["status"], env=make_api().environment())):
         assert (shown.exit_code, shown.stdout, "No problems." in shown.stderr) == (0, "", True)
         assert "older than the server (0.26.0): db1 (0.9.0), web1 (0.25.0). Upgrade them" in shown.stderr
     first, _ = json.loads(dts(site, "status", "--json").stdout)["olderAgents"]

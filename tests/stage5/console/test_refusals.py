@@ -38,7 +38,7 @@ def test_a_form_from_before_the_login_submits_nothing(
 def test_a_connected_agent_is_not_declared_lost(make_api: MakeApi, redis_at: SharedDatabase) -> None:
     backend = ConsoleBackend(redis_at.client())
     backend.agent()
-    answer = make_api(backend.service).app.test_client().post("/api/v1/agents/agent-1/lost")
+    answer = make_api(backend.service).test_client().post("/api/v1/agents/agent-1/lost")
     assert (answer.json or {})["code"] == "AGENT_CONNECTED"
     done = CliRunner().invoke(root, ["agent", "lost", "agent-1", "--yes", "--redis-url", redis_at.url])
     assert done.exit_code == 4, done.output

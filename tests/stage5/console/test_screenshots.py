@@ -11,7 +11,7 @@ from selenium.webdriver import Chrome
 
 from dts_tools.lab.until import until
 from stage5_ops.system.pages.blueprint import PAGES
-from tests.stage5.console.page import PATIENCE, POLL_INTERVAL
+from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
 from tests.stage5.console.sample_system import sample_console
 
 pytestmark = pytest.mark.long
@@ -46,11 +46,11 @@ def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
 
 
 @pytest.fixture
-def console(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+def console(chrome: Chrome, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     # A busy machine must not look like an outage.
     monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", PATIENCE)
-    with sample_console(days=16 if FOLDER else 1) as url:
-        yield url
+    with sample_console(days=16 if FOLDER else 1) as api:
+        yield Page(chrome, api).url
 
 
 def test_the_pictures_can_be_made(console: str, chrome: Chrome) -> None:

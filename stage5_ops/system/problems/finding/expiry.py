@@ -109,7 +109,9 @@ def _token(survey: Survey, token: Token, created: date, place: str) -> Iterator[
     else:
         return
     options = f"--role {token.role}" + "".join(f" --job {shlex.quote(job)}" for job in token.jobs)
-    options += "".join(f" --project {grant.project}" for grant in token.grants if grant.project)
+    projects = "".join(f" --project {grant.project}" for grant in token.grants if grant.project)
+    if token.stored:
+        options += projects or " --all-projects"
     text = "If it is still needed, give its users a new one: `dts token add NAME {}`. Then run `dts token revoke {}`."
     advice = phrase("found.token-do", text, options + place, token.name + place)
     yield Problem(ProblemKind.TOKEN_EXPIRES, token.name, summary, advice, page="/tokens" if token.stored else "")

@@ -12,7 +12,7 @@ from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.base.data_directory import DataDirectory
 from tests.stage5.access.tokens.conftest import Managers, ask
-from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
+from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend
 
 
 def dts(line: str, obj: object = None, **env: str) -> Result:
@@ -44,17 +44,9 @@ def test_a_lost_answer_is_not_repeated_and_the_way_out_is_named(
     assert " ".join(lost.stderr.split()).count("revoke it, and create it again") == 1
 
 
-def test_a_token_created_on_redis_works_and_comes_with_a_note_about_open_apis(
-    api: ConsoleApp, backend: ConsoleBackend
-) -> None:
+def test_a_token_created_on_redis_works(api: ConsoleApp, backend: ConsoleBackend) -> None:
     created = dts("new me --role admin", Backend(backend.store, backend.redis, SystemClock()))
-    assert "DTS_API_REQUIRE_TOKEN" in created.stderr
     assert ask(api, created.stdout.strip()).json["tokens"][0]["createdBy"].startswith("cli/")
-
-
-def test_an_open_api_creates_no_token(make_api: MakeApi) -> None:
-    refused = dts("new me --role admin", DTS_API_URL=make_api().serve())
-    assert (refused.exit_code, refused.stdout, "DTS_API_REQUIRE_TOKEN" in refused.stderr) == (ExitCode.USAGE, "", True)
 
 
 def test_a_file_in_the_environment_is_used_unless_an_option_names_the_store(

@@ -120,7 +120,7 @@ def test_the_archive_keeps_a_large_value_and_the_console_shortens_it(system: Sys
     World(system.redis, system.store.keys, system.archive).settle(HASH_LEAVES)
     assert not system.redis.hexists("task:a", "returned")
     assert system.serve().result_of("a") == json.loads(LARGE)
-    page = system.app.test_client().get("/tasks/a").text
+    page = system.api.test_client().get("/tasks/a").text
     assert ("KiB: dts get --json" in page, len(page) < 100_000) == (True, True)
 
 

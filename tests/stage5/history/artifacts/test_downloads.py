@@ -32,9 +32,10 @@ def test_files_with_odd_names_are_saved_by_the_client_and_linked_in_the_console(
     machine, client = system.machine(), system.serve()
     machine.ran("a", odd)
     machine.uploader.step()
-    with urllib3.PoolManager() as pool:
+    session = {"Cookie": "=".join(system.api.admin_cookie())}
+    with urllib3.PoolManager(headers=session) as pool:
         for language, words in (("en", "still uploading"), ("zh-CN", "正在上传")):
-            page = pool.request("GET", f"{system.url}/tasks/a", headers={"Accept-Language": language})
+            page = pool.request("GET", f"{system.url}/tasks/a", headers=session | {"Accept-Language": language})
             assert words in page.data.decode()
         with pytest.raises(Refused, match="still uploading"):
             list(client.read_artifact("a", "large"))
@@ -64,7 +65,7 @@ def test_earlier_attempts_keep_their_files_and_unknown_things_are_not_found(syst
         with pytest.raises(Refused, match=error):
             client.artifacts(task_id, attempt)
     for path, status in (("other", 404), ("../log", 404), ("..%2Flog", 400), ("a%0Ab", 400)):
-        assert system.app.test_client().get(f"/api/v1/tasks/a/artifacts/{path}").status_code == status
+        assert system.api.test_client().get(f"/api/v1/tasks/a/artifacts/{path}").status_code == status
 
 
 @pytest.mark.long
@@ -77,7 +78,7 @@ def test_slashes_may_be_escaped_in_the_path_of_a_file_but_not_before_it(system: 
     system.serve()
     machine.ran("a", nested)
     machine.upload()
-    get = system.app.test_client().get
+    get = system.api.test_client().get
     assert get("/api/v1/tasks/a/artifacts/eu%2Fout").data == b"1"
     for path in ("a%2Fartifacts/eu/out", "a/artifacts%2Feu/out", "a/artifacts/eu%2f%2e%2e%2fx", "a/artifacts/eu%5Cout"):
         assert get(f"/api/v1/tasks/{path}").status_code == 400
@@ -96,7 +97,7 @@ def test_a_damaged_or_missing_file_is_never_saved(system: System, tmp_path: Path
         client.download_artifacts("a", tmp_path / "out")
     assert tree(tmp_path / "out") == {}
     objects.delete([first])
-    answer = system.app.test_client().get("/api/v1/tasks/a/artifacts/large")
+    answer = system.api.test_client().get("/api/v1/tasks/a/artifacts/large")
     assert (answer.status_code, "restore it from a backup" in answer.text) == (503, True)
 
 
@@ -106,7 +107,7 @@ def test_the_page_of_a_workflow_links_the_files_of_its_tasks(system: System) -> 
     system.service.submit_workflow("w", Workflow.of({"tasks": {"a": {"content": "true"}}}), "test")
     machine.ran("w.a", files(**{f"f{number:02}": b"12" for number in range(12)}))
     machine.upload()
-    text = system.app.test_client().get("/workflows/w").text.partition('id="run-files"')[2]
+    text = system.api.test_client().get("/workflows/w").text.partition('id="run-files"')[2]
     assert (text.count('href="/tasks/w.a/artifacts/f'), "2 more" in text) == (10, True)
 
 

@@ -11,7 +11,6 @@ from common.clock import SystemClock
 from common.domain.errors import InvalidTask, Unavailable
 from common.domain.output import as_text
 from common.domain.query import Query
-from dts_client import Client
 from dts_tools.cli.commands.tasks import list_tasks
 from dts_tools.cli.connection import Connection
 from stage5_ops.history.log_search.operations import StoreSearch
@@ -101,7 +100,7 @@ def test_a_search_that_is_out_of_time_says_so_and_can_be_continued(
     assert "No tasks match" not in page
     shown = CliRunner().invoke(list_tasks, ["--grep", "needle"], obj=Connection(backend.service, SystemClock()))
     assert "not finished. Continue it with --cursor archive:" in shown.stderr
-    with Client(api.serve()) as dts:
+    with api.client() as dts:
         assert [one.task.task_id for one in dts.grep("needle")] == ["t"]
         with pytest.raises(InvalidTask, match="not valid UTF-8"):
             list(dts.grep(as_text("连接".encode("gbk"))))
@@ -114,7 +113,7 @@ def test_a_task_that_ends_between_two_requests_is_found_once(
     running = backend.run(backend.submit("t"))
     backend.prints(running, "needle\n")
     monkeypatch.setattr("stage5_ops.history.log_search.search.SECONDS", 0.0)
-    with Client(make_api().serve()) as dts:
+    with make_api().client() as dts:
         matches = dts.grep("needle")
         assert next(matches).task.task_id == "t"
         backend.ends(running)

@@ -10,7 +10,6 @@ from common.domain.errors import Unready
 from common.domain.output import as_text
 from common.domain.query import Query
 from common.domain.status import Status
-from dts_client import Client
 from dts_tools.cli.commands.tasks import list_tasks
 from dts_tools.cli.connection import Connection
 from stage5_ops.history.archive.sql.search import whole_logs
@@ -97,7 +96,7 @@ def test_a_lost_log_is_reported_everywhere_and_the_others_are_searched(
     for words in ((), ("--json",)):
         shown = dts_list(backend, "--grep", "ORA", *words)
         assert (shown.exit_code, "kept" in shown.stdout, "damaged log: lost." in shown.stderr) == (6, True, True)
-    with Client(api.serve()) as dts:
+    with api.client() as dts:
         matches = dts.grep("ORA")
         assert next(matches).task.task_id == "kept"
         with pytest.raises(Unready, match="damaged log: lost"):
@@ -112,6 +111,6 @@ def test_a_quick_search_says_that_it_leaves_out_the_middle(backend: ArchivedBack
     assert (shown.stdout, "Matches may be missing" in shown.stderr) == ("", True)
     page = api.browser().get("/tasks?grep=ORA&quick=true").text
     assert ('<a href="/tasks?grep=ORA">Search the whole logs' in page, "<mark>" in page) == (True, False)
-    with Client(api.serve()) as dts:
+    with api.client() as dts:
         assert [len(list(dts.grep(text, quick=True))) for text in ("ORA", "the end")] == [0, 1]
     assert dts_list(backend, "--quick").exit_code == 2

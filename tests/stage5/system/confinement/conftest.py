@@ -89,7 +89,9 @@ class Teams(System):
         stack.callback(self.app.stop)
 
     def token(self, name: str, role: str, *projects: str, jobs: tuple[str, ...] = ()) -> None:
-        created = issue_token(self.service, name, role, None, "cli", projects=projects, jobs=jobs)
+        created = issue_token(
+            self.service, name, role, None, "cli", projects=projects, all_projects=not projects, jobs=jobs
+        )
         assert created
         self.secrets[name] = created["token"]
 

@@ -119,15 +119,6 @@ def test_a_run_that_is_left_behind_offers_no_retry(teams: Teams) -> None:
     assert 'id="retry"' in root.page("/tasks/billing-thing-run").text
 
 
-def test_a_new_token_warns_only_of_the_machines_of_its_project(teams: Teams, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Only the groups of a person can have different roles, and a login needs a provider.
-    rights = Rights((Grant(Role.ADMIN, "billing"), Grant(Role.OPERATOR, "zebra")))
-    monkeypatch.setattr(Token, "rights", rights)
-    ann = teams.visitor("ann")
-    warning = ann.call("/api/v1/tokens", "POST", {"name": "t1", "role": "operator"}).json["warning"]
-    assert ("billing-thing" in warning, "zebra" in warning) == (True, False)
-
-
 def test_a_reused_name_keeps_its_project(teams: Teams) -> None:
     root = teams.visitor("root")
     assert root.page("/agents/billing-thing/revoke", "POST").status == 303

@@ -10,8 +10,10 @@ import urllib3
 from dts_tools.lab.until import until
 from tests.conftest import AddressOf, OwnRedis
 from tests.stage5.agents.joined.by_hand import AgentByHand
+from tests.stage5.console.login import log_in
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support import patience
+from tests.support.admin import AS_ADMIN
 from tests.support.shared_stage import stage_on_shared_servers
 from tests.upgrade.conftest import SETTINGS
 
@@ -35,7 +37,7 @@ def system(
 def metrics(system: Roles) -> list[str]:
     """Return the lines of all processes' metrics."""
     with urllib3.PoolManager() as pool:
-        groups = pool.request("GET", f"{system.url}/metrics/targets").json()
+        groups = pool.request("GET", f"{system.url}/metrics/targets", headers=AS_ADMIN).json()
         targets = [f"http://{target}" for group in groups for target in group["targets"]]
         return [line for one in targets for line in pool.request("GET", f"{one}/metrics").data.decode().splitlines()]
 
@@ -67,7 +69,8 @@ def test_metrics_console_and_doctor_know_a_joined_agent(system: Roles) -> None:
     attempt = agent.start_next()
     busy = {"dts_agent_running 1.0", "dts_agent_slots 3.0", "dts_scheduler_agents 1.0"}
     until(lambda: agent.renew(attempt) and busy <= set(metrics(system)), WITHIN, every=0.2)
-    with urllib3.PoolManager() as pool:
+    session = {"Cookie": log_in(system.url.removeprefix("http://"), system.token)}
+    with urllib3.PoolManager(headers=session) as pool:
         until(lambda: agent.renew(attempt) and b"25 %" in pool.request("GET", f"{system.url}/agents").data, WITHIN)
 
     assert [agent.finish(attempt), agent.finish(attempt)] == ["OK", "SAME"]

@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from common.features.schedules.schedule import Schedule
-from dts_client import Client
 from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_search import NOTIFY
@@ -39,7 +38,7 @@ def test_applying_a_download_changes_only_the_source(
     assert "sesame" not in text
     assert "`dts apply jobs.yaml --take-over`" in text
     (tmp_path / "jobs.yaml").write_text(text)
-    with Client(api.serve()) as client:
+    with api.client() as client:
         changes = client.apply(tmp_path, take_over=True)["changes"]
     changed = {change["id"]: [field["field"] for field in change["fields"]] for change in changes}
     assert changed == {"2024": ["source"], "dump": ["source"], "line": ["source"]}
