@@ -27,7 +27,9 @@ class ReusableStage:
         if profile == "real":
             self._lasts = on_shared_servers(place_of, home, number, RoleCounts(agents=2), settings)
         else:
-            self._lasts = Cluster.owned(home, stage(number), profile, sizes=RoleCounts(agents=2), env=settings)
+            spec = stage(number)
+            env = spec.with_own_user(settings)
+            self._lasts = Cluster.owned(home, spec, profile, sizes=RoleCounts(agents=2), env=env)
         self._cluster = self._lasts.__enter__()
         self._end_roles()
 

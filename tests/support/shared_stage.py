@@ -25,7 +25,7 @@ def on_shared_servers(
     """Run a stage in the real profile, with its own Redis, chroot and namespace. See `stage_on_shared_servers`."""
     with (
         stage_on_shared_servers(place_of, number, own=own) as spec,
-        Cluster.owned(home, spec, "real", sizes=sizes, env=env) as cluster,
+        Cluster.owned(home, spec, "real", sizes=sizes, env=spec.with_own_user(env)) as cluster,
     ):
         yield cluster
 

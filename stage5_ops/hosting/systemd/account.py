@@ -54,7 +54,7 @@ def check_unwritable(account: pwd.struct_passwd, installation: Path) -> None:
     """Raise `BadSetting` if the account can change the installation, with which root checks the service's settings."""
     if _succeeds(account, ["test", "-w", str(installation)]):
         raise BadSetting(
-            f"the service runs as {account.pw_name}, who can change {installation}. A task could then become root, "
+            f"the service runs as {account.pw_name}, who can change {installation}. That account could become root, "
             f"who runs that code at each start. Run `chown -R root: {installation}` and `chmod -R go-w {installation}`"
         )
 

@@ -19,6 +19,7 @@ from stage5_ops.base.data_option import data_option
 from stage5_ops.base.untrusted_option import untrusted_option
 
 if TYPE_CHECKING:
+    from stage5_ops.hosting.systemd.scope import Scope
     from stage5_ops.hosting.systemd.server_options import ServerOptions
     from stage5_ops.hosting.systemd.units import Unit
 
@@ -77,7 +78,7 @@ def install() -> None:
 @click.option(
     "--separate-agent/--no-separate-agent",
     default=None,
-    help="Whether the local agent gets a unit of its own.  [default: yes; with --print no]",
+    help="Whether the local agent gets a unit of its own.  [default: yes; no for a user's --print]",
 )
 @_install_options
 def install_server(
@@ -116,9 +117,8 @@ def install_server(
     options = server.completed(_server_options(directory.path, given), joins=bool(token))
     if options.no_agent and how["untrusted"]:
         raise click.UsageError("With --no-agent, no tasks run here. Give --untrusted to each machine's agent instead.")
-    if options.separate_agent is None:
-        # What --print shows must work as one file.
-        options = replace(options, separate_agent=not (options.no_agent or how["only_print"]))
+    separate = _has_agent_unit(scope, options, given["separate_agent"], only_print=how["only_print"])
+    options = replace(options, separate_agent=separate)
 
     def before_writing() -> tuple[str, ...]:
         final = options
@@ -135,6 +135,21 @@ def install_server(
         return server.units(final)[0].command
 
     _install(server.units(options), options.files, before_writing, data_given=bool(data), **how)
+
+
+def _has_agent_unit(scope: "Scope", options: "ServerOptions", typed: bool | None, *, only_print: bool) -> bool:
+    """Return whether the server's agent gets a unit of its own. `typed` is the option on this command line."""
+    if options.no_agent:
+        return False
+    if not scope.account:
+        # A user's units have the same account, so --print can show one file.
+        return not only_print if options.separate_agent is None else options.separate_agent
+    if typed is False:
+        raise click.UsageError(
+            f"With --no-separate-agent, tasks would run as the server's account {scope.account}, and could read its "
+            "keys. Leave the option out, or give --no-agent."
+        )
+    return True
 
 
 def _check_join(url: str | None, token: str | None, *, only_print: bool) -> None:
@@ -285,6 +300,8 @@ def _install(
         several = "\n".join(f"# {path}\n{unit.text()}" for path, unit in zip(paths, units, strict=True))
         text = several if units[1:] else first.text()
         print_json({**summary, "text": text}) if as_json else click.echo(text, nl=False)
+        if units[1:] and not as_json:
+            print_note("These are two units. Save each in the file that the comment above it names.")
         return
     with _exit_codes():
         installation.install_all(units, readable, before_writing, data_given=data_given)

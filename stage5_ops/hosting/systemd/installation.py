@@ -91,8 +91,8 @@ def install_all(
 def _prepare(unit: Unit, readable: Sequence[Path] = ()) -> None:
     unit.text()
     _prepare_environment_file(unit)
-    if unit.scope.account and unit.joined:
-        check_program(ensure_account(TASK_ACCOUNT), unit.command[:1])
+    if unit.is_agent_of_root:
+        check_program(ensure_account(TASK_ACCOUNT), [dts_program()])
     elif unit.scope.account:
         _prepare_account(unit, readable)
 

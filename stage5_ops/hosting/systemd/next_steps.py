@@ -31,7 +31,7 @@ def next_steps(units: Sequence[Unit], logs: Mapping[str, str]) -> Iterator[str]:
 
 
 def _who(unit: Unit, user: str) -> str:
-    if unit.joined and unit.scope.account:
+    if unit.is_agent_of_root:
         return f"The agent runs as root, and its tasks as {TASK_ACCOUNT}, unless DTS_TASK_USER names another user"
     if {"--no-agent", "--separate-agent"} & set(unit.command):
         return f"The server runs as {user}"

@@ -7,9 +7,9 @@ from pathlib import Path
 from stage5_ops.base.files import config_directory, state_directory
 
 ACCOUNT = "dts"
-"""The account of the server and of direct agents, as system services."""
+"""The account of the server, as a system service."""
 TASK_ACCOUNT = "dts-task"
-"""The account of tasks on joined agents, which run as root."""
+"""The account of tasks on agents that are system services, and so run as root."""
 SYSTEM_STATE = Path("/var/lib")
 
 

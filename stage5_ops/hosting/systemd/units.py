@@ -26,13 +26,18 @@ class Unit:
     """The server's data directory, or the agent's home."""
     environment_file: Path
     joined: bool = False
-    """Whether it is a joined agent. As a system service, that is root, so that it can run tasks as other users."""
+    """Whether it is a joined agent."""
     untrusted: str | None = None
 
     @property
     def name(self) -> str:
         """The name for `systemctl`."""
         return f"dts-{self.role}"
+
+    @property
+    def is_agent_of_root(self) -> bool:
+        """Whether it is an agent's system service. That is root, so that its tasks get an account of their own."""
+        return bool(self.scope.account) and self.role != "server"
 
     @property
     def has_state_directory(self) -> bool:
@@ -105,13 +110,12 @@ class Unit:
         state = (f"StateDirectory={self.name}", "StateDirectoryMode=0700") if self.has_state_directory else ()
         # Add nothing that covers a part of /proc or forbids namespaces: the sandbox of tasks needs both.
         # NoNewPrivileges, and the options that imply it, make Postfix's sendmail hang: its postdrop is setgid.
-        if self.joined:
+        if self.is_agent_of_root:
             return ["# Tasks run as DTS_TASK_USER, or as a user in DTS_USERS.", "User=root", *state]
-        runs_tasks = not {"--no-agent", "--separate-agent"} & set(self.command)
         return [
             f"User={self.scope.account}",
             *state,
-            *(() if runs_tasks else ["NoNewPrivileges=yes"]),
+            "NoNewPrivileges=yes",
             "# Nothing in this service can write to /usr, /boot and /etc.",
             "ProtectSystem=full",
         ]

@@ -78,19 +78,41 @@ def system_unit() -> Iterator[Callable[..., Unit]]:
 
 
 @pytest.mark.needs("systemd-analyze")
-@pytest.mark.parametrize("role", ["server", "agent"])
-@pytest.mark.parametrize("user", [0, 1000])
-def test_systemd_accepts_each_unit(role: str, user: int, home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("user", "role", "options", "account"),
+    [
+        (0, "server", ["--no-agent"], "dts"),
+        (0, "agent", [], "root"),
+        (1000, "server", [], None),
+        (1000, "agent", [], None),
+    ],
+)
+def test_systemd_accepts_each_unit(
+    user: int, role: str, options: list[str], account: str | None, home: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: user)
     path = home / f"dts-{role}.service"
-    path.write_text(dts("install", role, "--print").stdout)
+    path.write_text(dts("install", role, "--print", *options).stdout)
     verified = subprocess.run(["systemd-analyze", "verify", path], check=False, capture_output=True, text=True)
     assert (verified.returncode, verified.stderr) == (0, "")
     lines = dict(lines_of(path))
-    assert lines.get("User") == (None if user else "dts")
+    assert lines.get("User") == account
     assert lines.get("StateDirectory") == (None if user else f"dts-{role}")
     assert lines["WantedBy"] == ("default.target" if user else "multi-user.target")
     assert not (home / ".config").exists()
+
+
+@pytest.mark.usefixtures("home")
+def test_root_gets_no_unit_that_runs_tasks_as_the_servers_account(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    printed = dts("install", "server", "--print")
+    server, agent = re.findall(r"^ExecStart=(.*)\n(?:.*\n)*?User=(.*)", printed.stdout, re.MULTILINE)
+    assert (server[0].endswith(" --separate-agent"), server[1]) == (True, "dts")
+    assert (" server agent " in agent[0], agent[1]) == (True, "root")
+    assert "two units" in printed.stderr
+
+    refused = dts("install", "server", "--print", "--no-separate-agent")
+    assert (refused.exit_code, refused.stdout, "the server's account dts" in refused.stderr) == (2, "", True)
 
 
 @pytest.mark.long
@@ -294,13 +316,13 @@ def test_a_new_data_directory_belongs_to_the_account_and_another_is_not_taken(sy
 
 
 @pytest.mark.needs("root")
-def test_an_installation_that_tasks_could_change_is_refused(
+def test_an_installation_that_the_server_could_change_is_refused(
     system_unit: Callable[..., Unit], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     unit = system_unit()
     installation.install(unit)
     monkeypatch.setattr("sys.prefix", str(unit.data))
-    with pytest.raises(BadSetting, match="A task could then become root"):
+    with pytest.raises(BadSetting, match="That account could become root"):
         installation.install(unit)
 
 
@@ -343,9 +365,13 @@ def test_untrusted_is_refused_where_it_would_have_no_effect(home: Path) -> None:
 @pytest.mark.long
 def test_services_that_run_tasks_allow_setgid_programs(system_unit: Callable[..., Unit]) -> None:
     server = system_unit()
-    for unit in (server, replace(server, role="local-agent"), replace(server, role="agent", joined=True)):
+    for unit in (
+        replace(server, role="local-agent"),
+        replace(server, role="agent"),
+        replace(server, role="agent", joined=True),
+    ):
         assert "NoNewPrivileges" not in unit.text()
-    assert "NoNewPrivileges=yes" in replace(server, command=("/bin/dts", "server", "--no-agent")).text()
+    assert "NoNewPrivileges=yes" in server.text()
 
 
 @pytest.mark.long

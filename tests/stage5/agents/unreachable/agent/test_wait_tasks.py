@@ -17,7 +17,7 @@ from stage5_ops.base.data_directory import DataDirectory
 from stage5_ops.base.valkey import SOCKET
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
-from tests.stage5.hosting.server.running import STEADY, runs
+from tests.stage5.hosting.server.running import AS_OWN_USER, STEADY, runs
 from tests.stage5.processes import start
 
 pytestmark = [pytest.mark.long, pytest.mark.timed]
@@ -42,6 +42,7 @@ class DirectAgent(JoinedAgent):
             "DTS_LABELS": f'{{"kind": "{self.name}"}}',
             "DTS_LEASE": f"{LEASE:g}",
             "DTS_SESSION": f"{LEASE:g}",
+            **AS_OWN_USER,
         }
         self.process = start(
             ["stage5_ops", "agent", "--id", self.name], settings | self.env, self.home, self.home / "log"
