@@ -14,6 +14,7 @@ class SourceFile(TypedDict, total=False):
     path: str
     bundles: list[dict[str, Any]]
     bundled: bool
+    readable: bool
     commit: str
     tooLarge: bool
 

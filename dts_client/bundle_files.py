@@ -27,7 +27,13 @@ _EXCLUDES_NOTHING = "excludes nothing, because there is no such file or folder; 
 _ONLY_AT_TOP = "applies only to the top folder, so deeper matches are sent; write '!**/{0}' for all, or '!./{0}'"
 _NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
 """Ignored files and folders that are left out without a warning."""
-_DOTENV = "sent, because git does not ignore it, and every viewer can read it. Add '!**/.env', or name it to send it"
+_DOTENV = re.compile(r"\.env(rc)?([._-].*)?|.*\.env", re.IGNORECASE)
+_TEMPLATE = re.compile(r"(?<![a-z])(example|sample|template|tmpl|tpl|dist|defaults?|schema)(?![a-z])", re.IGNORECASE)
+"""In the name of a file like .env.example, which has no real values."""
+_PASSWORDS = (
+    "usually has passwords, and every viewer could read it. Add it to .gitignore, or {!r} to `files`, and keep "
+    "passwords in secrets. If it has none, name it in `files`"
+)
 _SQLITE = (
     "is an SQLite database. A task changes only its own copy, which is then deleted. Leave it out, and use an absolute "
     "path on the machine. If tasks only read it, open it as 'file:NAME?mode=ro' with uri=True, or run `chmod a-w` on it"
@@ -189,9 +195,16 @@ class _Search:
         entries = sorted(map(self._without_hash, self._files))
         # Checks the limits before a large file is read.
         bundle_id(entries)
+        self._check_dotenv_files()
         hashed = [self._with_hash(entry) for entry in entries]
         self._check_databases()
         return hashed
+
+    def _check_dotenv_files(self) -> None:
+        found = [path for path in self._files - self._named if _is_dotenv(path)]
+        if names := sorted(map(self._name, found)):
+            others = f". The same goes for {', '.join(map(repr, names[1:10]))}" if names[1:] else ""
+            raise InvalidBundle(f"{names[0]!r} {_PASSWORDS.format(f'!{names[0]}')}{others}")
 
     def _check_databases(self) -> None:
         readers = b"".join(self._readers)
@@ -313,8 +326,6 @@ class _Search:
     def _with_hash(self, entry: Entry) -> Entry:
         path = self._root / entry.path
         data = path.read_bytes()
-        if path.name == ".env" and path not in self._named:
-            self._warn(path, _DOTENV)
         if data.startswith(b"SQLite format 3\0") and path.stat().st_mode & stat.S_IWUSR:
             self._databases.append(entry.path)
         elif b"mode=ro" in data:
@@ -326,6 +337,12 @@ class _Search:
 
     def _name(self, path: Path) -> str:
         return path.relative_to(self._root).as_posix()
+
+
+def _is_dotenv(path: Path) -> bool:
+    """Return whether it is a file of variables, like .env.production. A link counts as its target."""
+    names = [path.name, _real(path).name] if path.is_symlink() else [path.name]
+    return any(map(_DOTENV.fullmatch, names)) and not _TEMPLATE.search(names[-1])
 
 
 def _real(path: Path) -> Path:

@@ -6,9 +6,8 @@ from typing import Any
 from typing_extensions import TypedDict
 
 from common.features.notifications.headers import hide_headers
-from common.features.notifications.receivers import HIDDEN
 from common.features.notifications.urls import hide_urls
-from common.text.passwords import hide_passwords, is_password, is_password_header
+from common.text.passwords import hide_in_field
 
 Path = tuple[str, ...]
 _NULL = object()
@@ -71,13 +70,4 @@ def _mask_value(path: Path, value: Any) -> Any:
         return [_mask_value(path, item) for item in value]
     if isinstance(value, float) and value.is_integer():
         return int(value)
-    if not isinstance(value, str):
-        return value
-    if "http" in path and is_password_header(path[-1], value):
-        # The keys in its JSON have the same names for passwords.
-        return HIDDEN
-    masked = hide_passwords(value)
-    is_variable = path[-2:-1] == ("env",)
-    if is_variable and masked == value and is_password(path[-1], value):
-        return HIDDEN
-    return masked
+    return hide_in_field(path, value) if isinstance(value, str) else value

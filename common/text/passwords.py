@@ -1,9 +1,11 @@
-"""Recognises values that look like passwords, so that commands and diffs don't print them."""
+"""Recognises values that look like passwords, so that commands, diffs and answers to viewers don't show them."""
 
 import re
+from collections.abc import Sequence
 
 from common.text.patterns import lazy_pattern
 
+HIDDEN = "***"
 _NAME = lazy_pattern(
     r"PASSW(?:OR)?D|PASSPHRASE|SECRET|CREDENTIAL|APIKEY|TOKEN(?![A-Z])|(?<![A-Z])(?:PG|DB|SSH|FTP|SMTP)?PASS(?![A-Z])"
     r"|_PWD?$|_(?:KEY|AUTH)$",
@@ -15,6 +17,8 @@ _IN_TEXT = lazy_pattern(
     r"://[^\s:/@]*:(?P<in_url>[^\s/'\"]+)@"
     r"|(?<![\w$-])(?:--)?(?P<name>[A-Za-z_][\w-]{0,60})=(?P<value>'[^'\n]+'|\"[^\"\n]+\"|[^\s;&|'\"()]+)"
 )
+_HIDDEN_WORD = lazy_pattern(r"\*\*\*(?![*/])")
+"""Not the replacement in a command like sed s/password=.*/password=***/."""
 _WORD = r"""('[^'\n]+'|"[^"\n$`]+"|[^\s;&|'"()<>$`-][^\s;&|'"()<>]*)"""
 _IN_QUOTES = r"""([^\s;&|'"$`]+)(?![^\s;&|'"])"""
 _IN_OPTIONS = [
@@ -69,9 +73,30 @@ def passwords_in(text: str) -> list[tuple[str, int, int]]:
 
 def hide_passwords(text: str) -> str:
     """Return the text with *** for each password in it."""
-    for _, start, end in reversed(passwords_in(text)):
-        text = f"{text[:start]}***{text[end:]}"
-    return text
+    parts, at = [], 0
+    for _, start, end in passwords_in(text):
+        parts += [text[at:start], HIDDEN]
+        at = end
+    return "".join([*parts, text[at:]])
+
+
+def hide_in_field(path: Sequence[str], value: str) -> str:
+    """Return the text of a field of a task, like ("env", "PGPASSWORD"), with *** for all of it or for its passwords."""
+    return HIDDEN if _is_password_field(path, value) else hide_passwords(value)
+
+
+def is_hidden_in_field(path: Sequence[str], value: str) -> bool:
+    """Return whether such a text has *** in place of a password."""
+    if _is_password_field(path, value):
+        return value == HIDDEN
+    return any(_HIDDEN_WORD.match(value, start, end) for _, start, end in passwords_in(value))
+
+
+def _is_password_field(path: Sequence[str], value: str) -> bool:
+    if "http" in path:
+        # The keys in its JSON have the same names for passwords as its headers.
+        return is_password_header(path[-1], value)
+    return tuple(path[-2:-1]) == ("env",) and _named_like_password(path[-1], value)
 
 
 def _named_like_password(name: str, value: str) -> bool:

@@ -38,6 +38,14 @@ class Passwords:
     def found(self) -> list[Password]:
         return list(self._found.values())
 
+    def unsettled(self, settled: Collection[str], lines: Collection[int]) -> list[Password]:
+        """Return the passwords of these lines whose variables are not in `settled`. They stop an import."""
+        return [
+            password
+            for password in self.found
+            if password.variable not in settled and any(line in lines for line in password.lines)
+        ]
+
     def as_secrets(self, schedule: Schedule, variables: Collection[str]) -> Schedule:
         """Return the schedule of a line with secrets in place of the passwords in these variables."""
         return self._replaced(schedule, lambda name, value: self._secret(name, value) if name in variables else "")

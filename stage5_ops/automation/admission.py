@@ -30,6 +30,7 @@ from stage5_ops.automation.descendants.token_store import AttemptTokens, approva
 from stage5_ops.automation.jobs.agent_values import check_agents
 from stage5_ops.automation.jobs.changes import JobChange
 from stage5_ops.automation.jobs.child_retry import why_not_alone
+from stage5_ops.automation.jobs.chosen_hosts import ChosenHosts
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.inputs import decide_inputs
 from stage5_ops.automation.jobs.machines import why_not_on_each
@@ -71,6 +72,7 @@ class Admission(stage5.Admission):
         if work.way not in (Way.TIME, Way.DRAFT):
             tasks_with_jobs = [(task, _job_of(task, work)) for task in work.tasks]
             check_secrets(self._store, tasks_with_jobs, work.refusal, work.project)
+            self._check_hosts(work)
         # A receiver that was removed later must not keep the work from running, nor a task from passing it on.
         if work.way in (Way.SUBMIT, Way.DEFINE) and not _is_by_task(work):
             check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
@@ -98,6 +100,12 @@ class Admission(stage5.Admission):
             return
         if why := why_not_alone(self._store, first.task_id or ""):
             raise work.refusal(why)
+
+    def _check_hosts(self, work: Work) -> None:
+        hosts = ChosenHosts(self._store)
+        for task in work.tasks:
+            if why := hosts.why_refused(task, task.job_run if isinstance(task, MayBeRun) else None):
+                raise work.refusal(why)
 
     def _check_needs_admin(self, work: Work) -> None:
         if caller.get().trusted:

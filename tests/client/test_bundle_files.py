@@ -314,11 +314,26 @@ def test_an_sqlite_database_is_refused_unless_it_is_only_read(tmp_path: Path) ->
 
 
 @pytest.mark.long
-def test_a_dotenv_file_that_is_sent_with_its_folder_gets_a_warning(repository: Path) -> None:
-    write(repository, ".gitignore", "src/.env.example")
-    (warning,) = select(["src"], repository).warnings
-    assert warning.startswith("src/.env: sent, because git does not ignore it")
-    assert select(["src", "src/.env"], repository).warnings == select(["src", "!**/.env"], repository).warnings == []
+def test_a_dotenv_file_is_refused_until_it_is_named_excluded_or_ignored(repository: Path) -> None:
+    def sent(*names: str) -> set[str]:
+        return {entry.path for entry in select(names, repository).entries}
+
+    assert "src/.env" not in sent("src")
+    write(repository, ".gitignore", "src/.env.example", "src/.env.local.sample", "src/env.py")
+    with pytest.raises(InvalidBundle, match=r"'src/\.env' usually has passwords.* '!src/\.env'"):
+        sent("src")
+    assert sent("src", "!src/.env") == {"src/a.py", "src/env.py", "src/.env.example", "src/.env.local.sample"}
+    assert "src/.env" in sent("src", "src/.env")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", [".env.production", ".env-local", ".envrc", "deep/prod.env"])
+def test_other_files_of_variables_and_links_to_them_are_refused_too(repository: Path, name: str) -> None:
+    write(repository, name)
+    (repository / "jobs/settings").symlink_to(f"../{name}")
+    for selection in (["."], ["**/*"], ["jobs"]):
+        with pytest.raises(InvalidBundle, match="usually has passwords"):
+            select(selection, repository)
 
 
 @pytest.mark.parametrize(("root", "message"), [("..", "leaves"), ("inner/.git", "must be a folder outside")])

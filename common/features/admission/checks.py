@@ -9,6 +9,7 @@ from itertools import islice
 
 from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import field_mistakes
+from common.features.admission.hidden_values import hidden_values
 from common.features.admission.http_mistakes import http_mistakes
 from common.features.admission.mistake import MOST, Mistake, Path
 from common.features.admission.shell_mistakes import shell_mistakes
@@ -26,6 +27,7 @@ def mistakes_of_task(
 
     `parameters` are those of its job.
     """
+    yield from hidden_values(path, task)
     yield from field_mistakes(path, task)
     yield from shell_mistakes(path, task)
     yield from variable_mistakes(path, task, around)

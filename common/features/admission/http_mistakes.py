@@ -10,7 +10,6 @@ from common.features.admission.variable_mistakes import why_not_set
 from common.features.admission.variables import VARIABLES, When
 from common.features.stage5.http_call import HttpCall, texts_in, values_in
 from common.features.stage5.jobs.parameter_names import variable_of
-from common.text.passwords import is_password_header
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE, meant_variable, parameter_in, unfilled_in, variables_in
 
@@ -39,7 +38,6 @@ def http_mistakes(path: Path, task: TaskSpec, around: Collection[When], of_job: 
                 yield Mistake(place, name, why)
     yield from _plain_objects(path, task.http, parameters)
     yield from _format_mistakes(path, task.http)
-    yield from _passwords(path, task.http)
 
 
 def lists_in_texts(path: Path, call: HttpCall, lists: Collection[str]) -> Iterator[Mistake]:
@@ -49,13 +47,6 @@ def lists_in_texts(path: Path, call: HttpCall, lists: Collection[str]) -> Iterat
         for name in lists:
             if place != ("body",) and variable_of(name) in variables_in(text):
                 yield Mistake((*path, *place), "", phrase("http.list", english, variable_of(name), name))
-
-
-def _passwords(path: Path, call: HttpCall) -> Iterator[Mistake]:
-    for name, value in call.get("headers", {}).items():
-        if is_password_header(name, value):
-            english = "every viewer can read this value; keep it in `secrets`, and write its variable here"
-            yield Advice((*path, "headers", name), "", phrase("http.password", english))
 
 
 def _graphql_names(call: HttpCall) -> set[str]:

@@ -21,6 +21,7 @@ from common.features.schedules.timing import LAST_DAY, Interval, format_time, pa
 from common.features.workflows.function_names import tasks_by_path
 from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
 from common.text.durations import duration_text
+from common.text.passwords import HIDDEN
 from common.text.phrases import phrase
 
 _WITHOUT_SUMMER = {"EST": ("America/New_York", "America/Panama"), "MST": ("America/Denver", "America/Phoenix")}
@@ -49,7 +50,8 @@ def unless_imported(task: TaskSpec | None, findings: Iterable[Mistake]) -> Itera
     """Yield the findings. Those about an imported line of a crontab are only advice: it must go on as in cron."""
     is_imported = task is not None and bool(cron_line(task.content)) and not is_bare_cron_line(task.content)
     for finding in findings:
-        if is_imported and not _FROM_CRONTAB.isdisjoint(finding.path):
+        # No crontab has *** in place of a password.
+        if is_imported and not _FROM_CRONTAB.isdisjoint(finding.path) and finding.written != HIDDEN:
             yield Advice(finding.path, finding.written, finding.why)
         else:
             yield finding

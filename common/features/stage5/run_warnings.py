@@ -23,7 +23,6 @@ from dts_client.task_rules import ARGUMENT_TYPE
 
 LEFT_OUT, ARTIFACT_DROPPED, RESTARTED = "agent-left-out", "artifact-dropped", "restarted"
 OTHER_MACHINE, GUEST, SUBTASK_FAILED = "other-machine", "guest", "subtask-failed"
-SECRET_IN_ARTIFACT = "secret-in-artifact"  # noqa: S105 - the name of a kind
 CLEAN_UP_SKIPPED, STALE_VALUE = "clean-up-skipped", "stale-value"
 TWO_RATES = "two-rates"
 OUTPUT_LOST = "output-lost"
@@ -204,7 +203,6 @@ def _from_executor(record: Mapping[str, Any]) -> str:
         DROPPED: Phrase(message, f"progress-flaw.{record.get('flaw')}"),
         ARGS_DROPPED: dropped_arguments_warning(),
         ARGUMENT_TYPE: phrase("run-warning.argument-type", "{}", message),
-        SECRET_IN_ARTIFACT: phrase("run-warning.secret", "{}", message),
         MASKED_ANSWER: masked_answer(),
         ARTIFACT_DROPPED: phrase("run-warning.artifact", "{}", message),
     }

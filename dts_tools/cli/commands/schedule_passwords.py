@@ -1,4 +1,4 @@
-"""What `dts schedule import` does about the passwords in a crontab. It never prints one on a screen."""
+"""What `dts schedule import` does about the passwords in a crontab. It neither stores nor prints one."""
 
 import shlex
 from collections.abc import Sequence
@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 import click
 
 from dts_tools.cli.context_keys import PROJECT
-from dts_tools.output.console import on_terminal, print_note
+from dts_tools.output.console import print_note
+from dts_tools.output.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from dts_tools.crontab.parsing import CrontabEntry
@@ -32,27 +33,15 @@ def with_secrets(
     ]
 
 
-def printable(plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> "ImportPlan":
-    """Return the plan for --dry-run. A terminal gets names of secrets; other programs need the schedules whole."""
-    variables = {one.variable for one in passwords.found} - set(chosen)
-    if not variables:
-        return plan
-    if not on_terminal():
-        print_note("warning: this output has passwords; don't commit it.")
-        return plan
-    print_note("The passwords are not printed: the schedules are shown with secrets in their place.")
-    steps = [replace(step, schedule=passwords.as_secrets(step.schedule, variables)) for step in plan.steps]
-    return replace(plan, steps=steps)
-
-
-def note_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords", chosen: Sequence[str]) -> None:
-    """Name the passwords that stay in the schedules, and print the commands that turn them into secrets."""
+def refuse_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords") -> None:
+    """Exit if passwords would stay in the schedules, and print the commands that turn them into secrets."""
+    chosen = ctx.params["secrets"]
     ids = {step.line: step.schedule_id for step in plan.steps if step.action != "refuse"}
-    left = [one for one in passwords.found if one.variable not in chosen and ids.keys() & one.lines]
+    left = passwords.unsettled({*chosen, *ctx.params["not_secrets"]}, ids)
     if not left:
         return
     names = list(dict.fromkeys(one.variable for one in left))
-    print_note(f"warning: every viewer can read these values, which look like passwords: {', '.join(names)}.")
+    print_note(f"Nothing was imported, because these values look like passwords: {', '.join(names)}.")
     print_note(
         "Only a job can have a secret for itself. To turn the lines into jobs and the passwords into secrets, run this "
         "as an admin of a `dts server`. Each `set` asks for the value:"
@@ -65,6 +54,8 @@ def note_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords
     again = shlex.join([*_command(ctx), *(word for name in (*chosen, *names) for word in ("--secret", name))])
     print_note(f"  {again} > {passwords.prefix}-jobs.yaml")
     print_note(f"  dts apply {passwords.prefix}-jobs.yaml --take-over")
+    print_note(f"If a value is not confidential, repeat the import with an option like --not-secret {names[0]}.")
+    ctx.exit(ExitCode.USAGE)
 
 
 def _command(ctx: click.Context) -> list[str]:
@@ -80,4 +71,5 @@ def _command(ctx: click.Context) -> list[str]:
     words += {True: ["--system"], False: ["--user"]}.get(given["system"], [])
     words += {True: ["--keep-users"], False: ["--drop-users"]}.get(given["keep_users"], [])
     words += [] if given["max_runs"] is None else ["--max-runs", str(given["max_runs"])]
+    words += [word for name in given["not_secrets"] for word in ("--not-secret", name)]
     return [*words, "--replace", "--dry-run", "--jobs"]

@@ -284,7 +284,6 @@ def _changed(listed: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def _print_stored(stored: Mapping[str, Any], *, as_json: bool, intended: str = "") -> None:
-    from stage5_ops.access.secrets.forms import SHORTEST_MASKED
     from stage5_ops.access.secrets.terminal import agents, users
 
     name = stored["name"]
@@ -298,8 +297,6 @@ def _print_stored(stored: Mapping[str, Any], *, as_json: bool, intended: str = "
     else:
         print_line(f"{name} (version {stored['version']}) is stored, but no job or task may use it.")
         print_note(f"To allow that: dts secret allow {name} --job JOB")
-    if stored["masked"] is False:
-        print_note(f"Warning: values of fewer than {SHORTEST_MASKED} bytes are not masked in the output of tasks.")
     for mistake in stored.get("warnings", ()):
         if mistake["kind"] != intended:
             print_note(f"Warning: {mistake['message']}")

@@ -33,7 +33,7 @@ class StoredSecret(SecretFields):
 
     created: bool
     masked: bool | None
-    """Whether the new value is long enough to be masked in output; null if the value was not changed."""
+    """True for a new value, because one that can't be masked is refused; null if the value was not changed."""
     projects: NotRequired[list[str]]
     """Its project, if the `notify` of that project names it."""
     warnings: NotRequired[list[SecretWarning]]

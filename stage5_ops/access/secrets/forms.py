@@ -15,6 +15,8 @@ SHORTEST_LINE = 8
 
 _UNESCAPED_IN_URLS = ("", "/", "!*'()")
 """What stays as it is, beside letters, digits and `-._~`: in most libraries, in Python's `quote`, in JavaScript."""
+_STRUCTURE = re.compile(r"[:=]|^[-#\[<]")
+"""A setting, a heading, a comment or the frame of a key. What is confidential in such a line is one of the parts."""
 _PERCENT = re.compile(r"%[0-9A-F]{2}")
 _UNICODE = re.compile(r"(?<=\\u)[0-9a-f]{4}")
 _AS_IN_GO = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
@@ -45,17 +47,29 @@ def is_masked(value: str) -> bool:
 
 def printed_forms(values: Iterable[str]) -> Forms:
     """Return all texts to mask for these values and their confidential parts."""
+    return _forms(values, with_structure=True)
+
+
+def revealing_forms(values: Iterable[str]) -> Forms:
+    """Like `printed_forms`, without lines like `apiVersion: v1`, which files without the secret have too."""
+    return _forms(values, with_structure=False)
+
+
+def _forms(values: Iterable[str], *, with_structure: bool) -> Forms:
     forms = Forms()
     for _ in range(_DEEPEST):
-        values = {part for value in filter(is_masked, values) for part in _add(forms, value)}
+        masked = filter(is_masked, values)
+        values = {part for value in masked for part in _add(forms, value, with_structure=with_structure)}
     return forms
 
 
-def _add(forms: Forms, value: str) -> set[str]:
+def _add(forms: Forms, value: str, *, with_structure: bool) -> set[str]:
     """Add the forms of one value. Returns its parts that need forms of their own."""
     # Without the blanks at its ends, so that the output keeps its newlines.
     core = value.strip()
     lines = {line for line in map(str.strip, core.splitlines()) if len(line.encode()) >= SHORTEST_LINE}
+    if not with_structure:
+        lines = {line for line in lines if not _STRUCTURE.search(line)}
     parts = confidential_parts(core)
     for text in {core, *lines}:
         escaped = set(_escaped(text))

@@ -11,6 +11,7 @@ from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.text.name_patterns import checked_patterns
 from common.text.phrases import phrase
 from stage5_ops.access.secrets.documents import SecretFields
+from stage5_ops.access.secrets.forms import SHORTEST_MASKED, is_masked
 from stage5_ops.access.secrets.store import Record, SecretError
 
 NAME = r"^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$"
@@ -27,7 +28,7 @@ class SecretChange(BaseModel):
     value: str | None = Field(
         None,
         repr=False,
-        description="text of at most 64 KiB; required for a new secret",
+        description="text of 6 bytes to 64 KiB; required for a new secret",
         json_schema_extra={"writeOnly": True},
     )
     jobs: list[str] | None = Field(None, description="the jobs that may use it; `*` stands for any text")
@@ -45,6 +46,12 @@ class SecretChange(BaseModel):
             raise ValueError(phrase("secret.empty", "must not be empty"))
         if re.search("[\0\ud800-\udfff]", value):
             raise ValueError(phrase("secret.binary", "must be UTF-8 text without NUL; encode other data as Base64"))
+        if not is_masked(value):
+            english = (
+                "must have at least {} bytes without the blanks at its ends, because a shorter one can't be masked in "
+                "output. Choose a longer one; if it is not confidential, write it in `env`"
+            )
+            raise ValueError(phrase("secret.short", english, SHORTEST_MASKED))
         if len(value.encode()) > MAX_VALUE:
             raise ValueError(phrase("secret.large", "must have at most 65,536 bytes"))
         return value

@@ -12,7 +12,6 @@ from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.secrets.documents import ListedSecret
 from stage5_ops.access.secrets.flaws import trimmed
-from stage5_ops.access.secrets.forms import SHORTEST_MASKED
 from stage5_ops.access.secrets.models import SecretChange, check_name
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
@@ -58,8 +57,6 @@ def put_secret(visit: PageRequest) -> Response:
     except Rejected as error:
         return _page(visit, 422, secrets, form, str(error))
     messages = [FlashMessage("secrets.stored", values={"name": name, "version": stored["version"]})]
-    if stored["masked"] is False:
-        messages.append(FlashMessage("secrets.short", "note", {"least": SHORTEST_MASKED}))
     if not (stored["jobs"] or stored["anyTask"] or stored.get("projects")):
         messages.append(FlashMessage("secrets.unusable", "note"))
     for warning in stored.get("warnings", ()):

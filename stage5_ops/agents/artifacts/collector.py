@@ -10,6 +10,7 @@ import os
 import stat
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import PurePosixPath
 
 from stage5_ops.agents.artifacts.spool import SpoolWriter
 from stage5_ops.agents.secrets.leaks import LeakFinder
@@ -41,6 +42,8 @@ class Collector:
         self._writer, self._limits, self._uid, self._may_move = writer, limits, uid, may_move
         self._leaks = leaks
         self._files: list[File] = []
+        self._file_paths: set[str] = set()
+        self._folder_paths: set[str] = set()
         self._skipped: list[Skipped] = []
         self._more_skipped = self._list_bytes = 0
 
@@ -58,7 +61,7 @@ class Collector:
                 if stat.S_ISDIR(seen.st_mode):
                     self._add_folder(handle, path)
                 elif path:
-                    self._add_file(handle, seen, path)
+                    self._add_file(handle, seen, self._leaks.masked(path))
                 else:
                     raise _NotKeptError(Skip.UNREADABLE)
         except _NotKeptError as error:
@@ -103,30 +106,44 @@ class Collector:
             before = escaped
 
     def _add_file(self, handle: int, seen: os.stat_result, path: str) -> None:
-        start, size, digest = self._writer.size, seen.st_size, hashlib.sha256()
-        if start + size > self._limits.size:
+        folders = {str(folder) for folder in PurePosixPath(path).parents}
+        # Names that differ only in a secret are the same once it is masked.
+        if path in self._file_paths or path in self._folder_paths or not folders.isdisjoint(self._file_paths):
+            raise _NotKeptError(Skip.NAME)
+        start = self._writer.size
+        if start + seen.st_size > self._limits.size:
             raise _NotKeptError(Skip.TOO_LARGE)
         entry = len(path.encode()) + path.count('"') + 120
         if self._list_bytes + entry > LONGEST_LIST:
             raise _NotKeptError(Skip.TOO_MANY)
         try:
-            moved = self._can_move(seen) and self._writer.take(handle, size)
-            if not moved:
-                self._writer.reserve(size)
-            left = size
-            # A process that has survived the task could still make the file longer.
-            while data := os.read(handle, min(PIECE, left)):
-                if not moved:
-                    self._writer.write(data)
-                left -= len(data)
-                digest.update(data)
-                self._leaks.read(path, data)
-        except OSError:
+            digest = self._spool(handle, seen)
+        except (OSError, _NotKeptError):
             self._writer.truncate(start)
             raise
         self._list_bytes += entry
-        size, executable = self._writer.size - start, bool(seen.st_mode & stat.S_IXUSR)
-        self._files.append(File(path=path, size=size, sha256=digest.hexdigest(), executable=executable))
+        self._file_paths.add(path)
+        self._folder_paths |= folders
+        executable = bool(seen.st_mode & stat.S_IXUSR)
+        self._files.append(File(path=path, size=self._writer.size - start, sha256=digest, executable=executable))
+
+    def _spool(self, handle: int, seen: os.stat_result) -> str:
+        """Append a file to the spool, and return its SHA-256."""
+        moved = self._can_move(seen) and self._writer.take(handle, seen.st_size)
+        if not moved:
+            self._writer.reserve(seen.st_size)
+        self._leaks.begin_file()
+        digest = hashlib.sha256()
+        left = seen.st_size
+        # A process that has survived the task could still make the file longer.
+        while data := os.read(handle, min(PIECE, left)):
+            if self._leaks.finds_secret(data):
+                raise _NotKeptError(Skip.SECRET)
+            if not moved:
+                self._writer.write(data)
+            left -= len(data)
+            digest.update(data)
+        return digest.hexdigest()
 
     def _can_move(self, seen: os.stat_result) -> bool:
         # A file with a second name, or of another user, could change while it waits for its upload.
@@ -134,7 +151,7 @@ class Collector:
 
     def _skip(self, path: str, reason: Skip) -> None:
         if len(self._skipped) < MAX_SKIPPED:
-            shown = path.encode()[:LONGEST_PATH].decode(errors="ignore")
+            shown = self._leaks.masked(path).encode()[:LONGEST_PATH].decode(errors="ignore")
             self._skipped.append(Skipped(path=shown or ".", reason=reason))
         else:
             self._more_skipped += 1

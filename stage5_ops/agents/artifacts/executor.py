@@ -98,6 +98,4 @@ class ArtifactsExecutor:
             why = f"the agent can't write to its spool: {error.strerror}"
             return result.incomplete(f"${VARIABLE} was not kept: {why}")
         result = replace(result, has_artifacts=True)
-        if found.skipped:
-            result = result.incomplete(not_kept(found))
-        return leaks.warn(result)
+        return result.incomplete(not_kept(found)) if found.skipped else result

@@ -104,7 +104,9 @@ class _Download:
             elif not _write(file, stream, folder):
                 missing.append(f"{file.path} is damaged or missing in the archive")
         missing += [f"{skipped.path} was not kept: {REASONS[skipped.reason]}" for skipped in listed.skipped]
-        return missing + ([f"{listed.more_skipped:,} more were not kept"] if listed.more_skipped else [])
+        if listed.more_skipped:
+            missing.append(f"{listed.more_skipped:,} more were not kept; `dts artifacts {need.task_id}` says why")
+        return missing
 
     def _wait_for(self, request: protocol.NeededListRequest) -> NeededListAnswer:
         while True:

@@ -32,6 +32,7 @@ class AppliedFile(ApiModel):
     path: _Path | None = Field(None, description="its path in the source, if the request has `paths`; default: name")
     bundles: list[SelectedBundle] = Field(default_factory=list, max_length=50_000)
     bundled: bool = Field(default=False, description="it is also in a bundle, so errors say how to mark it as data")
+    readable: bool = Field(default=False, description="viewers can read it in a bundle, so it may have no password")
     commit: str | None = Field(
         None,
         pattern="^[0-9a-f]{40,64}(-dirty)?$",

@@ -15,6 +15,8 @@ from common.domain.task import TaskSpec
 from common.features.admission.field_mistakes import fastest_rates, slower_rates
 from common.features.admission.http_numbers import changed_numbers
 from common.features.admission.mistake import Mistake, Path
+from common.features.notifications.headers import hide_headers
+from common.features.notifications.urls import hide_urls
 from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.advice import name_warnings
 from common.features.stage5.teams.projects import project_of_name
@@ -31,10 +33,15 @@ from stage5_ops.automation.apply.selections import with_sent_bundles
 from stage5_ops.automation.jobs.assumptions import empty_timeouts
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.base.hidden_passwords import without_passwords
 
 _IDS = " or ".join(f"`{kind.id_field}`" for kind in KINDS.values() if kind.has_source)
 _OF_ANSWERS = frozenset({"nextCursor", "total", "failing", "$schema"})
 """Keys beside a list of definitions that have no meaning here."""
+_READABLE = (
+    "its file is sent with `files`, so every viewer could read its passwords, or the URLs and headers of its `notify`. "
+    "Keep them in secrets, or leave the file out with an entry like '!job.yaml'"
+)
 _IF_DATA = "(if this file is a job's data, end its name with .data.yaml or .data.json)"
 _NOTHING = "no .yaml, .yml or .json file has a definition; check the path. Even --prune refuses to delete everything"
 
@@ -211,6 +218,12 @@ def _definition(
     definition = Definition(kind, object_id, model, file, values, line, unsent)
     yield definition
     yield from _errors(definition, problem) if problem else ()
+    if file.readable and model and _has_hidden_values(model.document()):
+        yield definition.error(_READABLE)
+
+
+def _has_hidden_values(document: Mapping[str, Any]) -> bool:
+    return bool(without_passwords(hide_urls(hide_headers(document))) != document)
 
 
 def _errors(definition: Definition, problem: str) -> Iterator[FileError]:

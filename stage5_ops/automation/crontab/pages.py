@@ -53,6 +53,7 @@ def _read_form() -> PastedCrontab:
         system={"system": True, "user": False}.get(form.get("format", "")),
         prefix=trimmed(form.get("prefix", "")),
         replace=bool(form.get("replace")),
+        not_secret=trimmed(form.get("not_secret", "")),
     )
 
 

@@ -37,6 +37,8 @@ class PastedCrontab:
     system: bool | None = None
     prefix: str = ""
     replace: bool = False
+    not_secret: str = ""
+    """The variables that only look like passwords, with blanks or commas between them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +92,7 @@ def preview_import(
     lines = []
     for entry in named.entries:
         if entry.line in steps:
-            lines.append(_describe(entry, steps[entry.line], agents))
+            lines.append(_describe(entry, steps[entry.line], agents, pasted.not_secret.replace(",", " ").split()))
         elif entry.runs:
             lines.append(Line(entry.line, "refuse", [entry.message], hide_passwords(texts[entry.line - 1])))
         else:
@@ -122,23 +124,24 @@ def _parse(pasted: PastedCrontab) -> list[CrontabEntry]:
     return entries
 
 
-def _describe(entry: CrontabEntry, step: ImportStep, agents: Agents) -> Line:
+def _describe(entry: CrontabEntry, step: ImportStep, agents: Agents, not_secret: Sequence[str]) -> Line:
     command = hide_passwords(command_of(step.schedule.document()))
     if step.action == "refuse":
         return Line(entry.line, "refuse", [step.message], command, step)
     if step.action == "differs":
         english = "{} exists and is different. To change it, tick “Replace”; if this is another job, enter a prefix"
         return Line(entry.line, "refuse", [phrase("crontab.differs", english, step.schedule_id)], command, step)
+    if passwords := Passwords([entry], "").unsettled(not_secret, [entry.line]):
+        english = (
+            "{} looks like a password. Create a job with a secret for this line; see `dts docs secrets`. "
+            "If it is not confidential, enter its name under “Not passwords”"
+        )
+        why = [phrase("crontab.password", english, password.variable) for password in passwords]
+        return Line(entry.line, "refuse", why, command, step)
     notes = [entry.notes(user_kept=bool(step.user)), step.message]
     if step.user:
         english = "it runs as {}, so the machine's agent must be root, with that user in DTS_USERS"
         notes.append(phrase("crontab.keeps-user", english, step.user))
     if step.schedule.task:
         notes.append(placement_warning(step.schedule.task, agents))
-    for password in Passwords([entry], "").found:
-        english = (
-            "{} looks like a password, and every viewer could read it. To keep it private, remove this line, "
-            "and create a job with a secret instead; see `dts docs secrets`"
-        )
-        notes.append(phrase("crontab.password", english, password.variable))
     return Line(entry.line, step.action, list(filter(None, notes)), command, step)

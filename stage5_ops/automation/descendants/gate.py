@@ -3,12 +3,14 @@
 from collections.abc import Mapping
 from functools import cached_property
 
+from common.domain.task import Task
 from common.domain.tracing import caller
 from common.features.stage5.secret_values import ATTEMPT_TOKEN, SecretValues
 from common.features.stage5.trust import Trust
 from stage5_ops.access.secrets.gate import SecretGate
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.automation.descendants.token_store import AttemptTokens
+from stage5_ops.automation.jobs.chosen_hosts import ChosenHosts
 from stage5_ops.base.store.tasks import StoredTask
 
 
@@ -34,3 +36,7 @@ class TokenGate(SecretGate):
                 "Turn TLS on, or set DTS_PRIVATE_NETWORKS; `dts docs secrets` says where"
             )
         return SecretValues({**(values or {}), ATTEMPT_TOKEN: self._tokens.create(task.task_id, task.attempt)})
+
+    def _check_destination(self, task: Task) -> None:
+        if task.spec.http and (why := ChosenHosts(self._store).why_refused(task.spec, task.job)):
+            raise SecretError(why)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from common.domain.task import TaskSpec
 from common.features.admission.mistake import Mistake, Path
@@ -18,7 +19,25 @@ _ORIGIN = re.compile(r"(?:[^/?#]*://)?[^/?#]*")
 """The scheme, host and port of a URL. A variable at the beginning can be all of them."""
 
 
+class FreeParameter(NamedTuple):
+    """A parameter that chooses the host for a secret."""
+
+    name: str
+    secret: str
+    missing_limit: str
+    """The options that would limit its values."""
+
+
 def free_hosts(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[Mistake]:
+    """Yield a mistake for each of the `free_parameters`."""
+    english = (
+        "the parameter {0} chooses who gets the secret {1}, and everybody who may run the job can set it; give {0} {2}"
+    )
+    for free in free_parameters(task, parameters):
+        yield Mistake((*path, "http", "url"), "", phrase("http.free-host", english, *free))
+
+
+def free_parameters(task: TaskSpec, parameters: Parameters) -> Iterator[FreeParameter]:
     """Yield each parameter without a limit that decides where the task's call sends a secret."""
     if not task.http:
         return
@@ -30,11 +49,7 @@ def free_hosts(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[M
     for variable in _host_variables(task, task.http["url"]):
         name = sources.get(variable, "")
         if name in parameters and (limit := _missing_limit(parameters[name])):
-            english = (
-                "the parameter {0} chooses who gets the secret {1}, and everybody who may run the job can set it; "
-                "give {0} {2}"
-            )
-            yield Mistake((*path, "http", "url"), "", phrase("http.free-host", english, name, secret, limit))
+            yield FreeParameter(name, secret, limit)
 
 
 def _host_variables(task: TaskSpec, url: str) -> list[str]:

@@ -13,6 +13,7 @@ from common.features.notifications.urls import hide_urls
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.base.hidden_passwords import without_passwords
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 
 BATCH = 200
@@ -21,7 +22,7 @@ BEFORE_MATCH = 20
 """How many characters an excerpt keeps before the match. A narrow column must still show that."""
 
 UrlProjects = Sequence[str] | None
-"""The projects in which the caller may read the URLs of receivers. None stands for all."""
+"""The projects in which the caller may read passwords, and the URLs of receivers. None stands for all."""
 
 
 class DefinitionTexts:
@@ -47,8 +48,8 @@ class DefinitionTexts:
             definition = json.loads(spec_json)
             if '"notify"' in spec_json:
                 definition = hide_headers(definition)
-                if self._urls_of is not None and self._names.project(name) not in self._urls_of:
-                    definition = hide_urls(definition)
+            if self._urls_of is not None and self._names.project(name) not in self._urls_of:
+                definition = without_passwords(hide_urls(definition))
             for field, value in definition.items():
                 _add_lines(lines, field, value)
         return "\n".join(lines)

@@ -33,6 +33,7 @@ class Skip(StrEnum):
     TOO_LARGE = "TOO_LARGE"
     TOO_MANY = "TOO_MANY"
     NO_SPACE = "NO_SPACE"
+    SECRET = "SECRET"  # noqa: S105 - the name of a reason
 
 
 REASONS = {
@@ -40,10 +41,11 @@ REASONS = {
     Skip.SPECIAL: "it is a FIFO, a socket or a device",
     Skip.FOREIGN: "it belongs to another user; copy it instead of linking or moving it",
     Skip.UNREADABLE: "the agent can't read it; check its mode",
-    Skip.NAME: "its path is too long or too deep, or the same as another one after escaping",
+    Skip.NAME: "its path is too long or too deep, or the same as another one after escaping or masking",
     Skip.TOO_LARGE: "the files of the attempt would be larger than DTS_ARTIFACTS_SIZE allows",
     Skip.TOO_MANY: "there are more files than DTS_ARTIFACTS_FILES allows; pack them with tar",
     Skip.NO_SPACE: "the agent's disk is full, or its spool has reached DTS_ARTIFACTS_SPOOL",
+    Skip.SECRET: "it contains a secret of this task, and every viewer could download it; keep the secret out of it",
 }
 
 
@@ -231,6 +233,5 @@ def not_kept(found: FileList) -> str:
         return ""
     first, more = found.skipped[0], len(found.skipped) - 1 + found.more_skipped
     others = f" (and {more:,} more)" if more else ""
-    # With the mark, a secret that is cut here is still masked.
     path = first.path if len(first.path) <= 200 else f"{first.path[:200]}..."
     return f"$TASK_ARTIFACTS/{path} was not kept: {REASONS[first.reason]}{others}"

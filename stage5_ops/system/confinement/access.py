@@ -1,4 +1,4 @@
-"""Gives an API the rules for runners, projects and the tokens of attempts."""
+"""Gives an API the rules for viewers, runners, projects and the tokens of attempts."""
 
 from dataclasses import replace
 from functools import lru_cache
@@ -18,6 +18,7 @@ from stage5_ops.automation.descendants.wait_store import RENEW_EVERY
 from stage5_ops.system.confinement.attempts import ATTEMPT_ROUTES, AttemptService
 from stage5_ops.system.confinement.service import ConfinedService
 from stage5_ops.system.confinement.streams import ProjectStreams
+from stage5_ops.system.confinement.viewers import ViewerService
 from stage5_ops.system.confinement.workers import ProjectWorkers
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 
@@ -26,7 +27,7 @@ MAX_PLACEMENT_CHECKS = 32
 
 
 class Rules(RunnerRules):
-    """Opens some routes and pages to runners, and gives handlers a ConfinedService or an AttemptService."""
+    """Opens some routes and pages to runners, and gives handlers a service that fits the caller's rights."""
 
     def __init__(self, service: TaskService) -> None:
         self._service = service
@@ -52,6 +53,17 @@ class Rules(RunnerRules):
     def confine(self, context: Context, token: Token | None, project: str) -> Context:
         # An API without tokens treats everybody as an admin.
         rights = token.rights if token else Rights((Grant(Role.ADMIN),))
+        if project or (token and (token.grants or token.role is Role.RUNNER)):
+            context = self._limited(context, token, rights, project)
+        is_viewer = any(
+            grant.role is Role.VIEWER and not rights.allows(Role.OPERATOR, grant.project) for grant in rights.grants
+        )
+        # A task reads only the tasks that it has submitted itself.
+        if not is_viewer or (token and token.task_id):
+            return context
+        return replace(context, service=ViewerService(context.service, rights.projects(Role.OPERATOR) or ()))
+
+    def _limited(self, context: Context, token: Token | None, rights: Rights, project: str) -> Context:
         # The caller has roles in projects, so its requests get only a share of the API's workers and streams.
         if rights.limited:
             projects = {grant.project for grant in rights.grants if grant.project}

@@ -94,6 +94,17 @@ def test_among_several_machines_none_is_preselected(browser: Browser, backend: C
 
 
 @pytest.mark.long
+def test_a_line_with_a_password_is_left_out_until_it_is_declared_harmless(
+    browser: Browser, backend: ConsoleBackend
+) -> None:
+    text = "0 1 * * * /opt/a\nSORT_KEY=name\n0 2 * * * /opt/b\n"
+    paste(browser, text=text)
+    assert list(stored(backend)) == ["a"]
+    paste(browser, text=text, not_secret="OTHER, SORT_KEY")
+    assert stored(backend)["b"]["task"]["env"]["SORT_KEY"] == "name"
+
+
+@pytest.mark.long
 def test_notes_are_written_for_the_form_and_repeat_no_password(browser: Browser) -> None:
     english = preview(browser, text=ODD, format="user").text.partition("<tbody>")[2]
     assert "MYSQL_PASSWORD looks like a password" in english

@@ -40,7 +40,7 @@ class NeededDownloads:
             return protocol.NeededListAnswer(state="uploading", stored=upload.stored, wait=wait)
         try:
             if task and upload:
-                listed = self._files.file_list(task, request.need_attempt)
+                listed = _for_agents(self._files.file_list(task, request.need_attempt))
                 return protocol.NeededListAnswer(**dict(listed), state=upload.state, stored=upload.stored, wait=wait)
         except (MissingObject, DamagedObject):
             pass
@@ -60,3 +60,10 @@ class NeededDownloads:
         if request.need not in needs.task_ids or not needs.given(self._store, [request.need]):
             raise Refused("NOT_YOURS", "the task does not need that one; ask for a `taskId` from `needs/artifacts`")
         return self._files.task(request.need)
+
+
+def _for_agents(listed: protocol.FileList) -> protocol.FileList:
+    """Count the files with secrets instead of naming them, because an agent of 0.25.0 can't read that reason."""
+    named = [skipped for skipped in listed.skipped if skipped.reason is not protocol.Skip.SECRET]
+    more = listed.more_skipped + len(listed.skipped) - len(named)
+    return listed.model_copy(update={"skipped": named, "more_skipped": more})

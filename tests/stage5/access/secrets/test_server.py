@@ -35,19 +35,28 @@ def arrives(site: Site, name: str, value: str) -> bool:
 
 
 def test_only_a_single_line_loses_its_newline_and_an_argument_is_no_value(site: Site) -> None:
-    assert "are not masked" in dts(site, "secret set pin --any-task", "1234\r\n")
-    assert arrives(site, "pin", "1234")
+    assert "at least 6 bytes" in dts(site, "secret set pin --any-task", "12345\r\n", code=2)
+    dts(site, "secret set pin --any-task", "123456\r\n")
+    assert arrives(site, "pin", "123456")
     assert "pin (version 2) may be used by any task" in dts(site, "secret set pin", "first\nsecond ü\n")
     assert arrives(site, "pin", "first\nsecond ü\n")
     assert VALUE not in dts(site, f"secret set pin {VALUE}", code=2)
     assert "pin\tremoved" in dts(site, "secret remove pin")
 
 
-def test_a_run_that_leaves_its_secret_in_an_artifact_has_a_warning(site: Site) -> None:
+def test_a_run_that_leaves_its_secret_in_an_artifact_fails_and_keeps_its_other_files(site: Site) -> None:
+    script = 'cd "$TASK_ARTIFACTS"; env > env.txt; echo done > "report-$A.txt"'
     with site.client() as client:
         client.put_secret("left", VALUE, any_task=True)
-        task = client.wait(client.submit('env > "$TASK_ARTIFACTS/env.txt"', secrets={"A": "left"}).task_id, 60)
-    assert [warning.kind for warning in task.warnings] == ["secret-in-artifact"]
+        task = client.wait(client.submit(script, secrets={"A": "left"}, retries=2).task_id, 60)
+    path = f"/api/v1/tasks/{task.task_id}/artifacts"
+    until(lambda: site.request("GET", path).json()["state"] == "complete", within=60)
+
+    assert (task.status, task.attempt) == ("FAILED", 1)
+    assert "env.txt was not kept: it contains a secret" in dts(site, f"get {task.task_id}")
+    assert site.request("GET", f"{path}/env.txt").status == 404
+    assert site.request("GET", f"{path}/report-***.txt").data == b"done\n"
+    assert VALUE.encode() not in site.request("GET", path).data
 
 
 def test_a_task_waits_for_an_agent_that_may_have_its_secret(site: Site) -> None:

@@ -1,6 +1,7 @@
 """`apply` with definitions that bring files."""
 
 import json
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from jsonschema_rs import Draft7Validator
 
 from dts_client.apply_bundles import invalid_files, prepare
 from dts_client.apply_files import LARGEST, files_document
+from dts_client.errors import Rejected
 from dts_client.http import Refused
 from dts_tools.lab.until import until
 from stage5_ops.automation.apply.commands import apply
@@ -98,10 +100,27 @@ def test_a_stray_file_outside_the_files_of_all_jobs_is_still_an_error(tmp_path: 
     assert "move it out of the folder" in error["message"]
 
 
-@pytest.mark.parametrize("files", [".", "run"])
-def test_a_bundle_that_shows_the_url_of_a_receiver_gets_a_warning(files: str, tmp_path: Path) -> None:
-    write(tmp_path, {"a.yaml": f"{JOB}notify: [{{url: 'https://example.com/key'}}]\nfiles: [{files}]", "run": ""})
-    assert ("viewers can read" in str(offline(tmp_path)["warnings"])) == (files == ".")
+@pytest.mark.parametrize(
+    ("fields", "exposed"),
+    [
+        ("task: {content: x}\nschedule: {every: 1d, notify: 'https://example.com/key'}", True),
+        ("task: {content: x, env: {PGPASSWORD: hunter2}}", True),
+        ("task: {content: 'curl https://example.com/a', notify: 'secret:chat'}", False),
+    ],
+)
+def test_a_bundle_may_not_show_what_viewers_cannot_see_in_its_job(fields: str, exposed: bool, tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": f"jobId: a\n{fields}\nfiles: [.]", "run": ""})
+    assert ("every viewer could read" in str(offline(tmp_path)["errors"])) == exposed
+    write(tmp_path, {"a.yaml": f"jobId: a\n{fields}\nfiles: [., '!a.yaml']"})
+    assert offline(tmp_path)["errors"] == []
+
+
+def test_no_command_or_client_sends_a_dotenv_file(site: Site, tmp_path: Path) -> None:
+    write(tmp_path, {"a.yaml": f"{JOB}files: [.]", ".env.production": "PGPASSWORD=hunter2"})
+    subprocess.run(["git", "init", "--quiet"], cwd=tmp_path, check=True)
+    assert "usually has passwords" in site.server.succeeds("apply", tmp_path / "a.yaml", code=2)
+    with site.client() as client, pytest.raises(Rejected, match="usually has passwords"):
+        client.submit("true", files={"root": str(tmp_path), "include": ["."]})
 
 
 def test_the_id_of_an_unknown_bundle_is_a_warning_in_a_dry_run_and_then_refused(site: Site, tmp_path: Path) -> None:

@@ -59,19 +59,15 @@ def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: st
     assert printed == f"a b {' '.join(shlex.split(word))}\n"
 
 
-@pytest.mark.parametrize("terminal", [True, False])
-def test_a_dry_run_hides_passwords_from_a_terminal_but_not_from_a_program(
-    terminal: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    crontab = tmp_path / "crontab"
-    crontab.write_text("PGPASSWORD=hunter2\n@daily dump\n")
-    monkeypatch.setattr("dts_tools.cli.commands.schedule_passwords.on_terminal", lambda: terminal)
+@pytest.mark.parametrize("text", ["PGPASSWORD=hunter2\n@daily dump\n", "@daily PGPASSWORD=hunter2 dump\n"])
+def test_a_dry_run_prints_a_password_only_if_it_is_declared_harmless(text: str) -> None:
+    refused = CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run"], input=text)
+    assert (refused.exit_code, refused.stdout) == (2, "")
+    assert "--not-secret PGPASSWORD" in refused.stderr
+    assert "hunter2" not in refused.stderr
 
-    shown = CliRunner().invoke(import_crontab, [str(crontab), "--user", "--dry-run"])
-
-    assert "PGPASSWORD" in shown.stdout
-    assert ("hunter2" in shown.stdout) is not terminal
-    assert "hunter2" not in shown.stderr
+    shown = CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run", "--not-secret", "PGPASSWORD"], input=text)
+    assert (shown.exit_code, "hunter2" in shown.stdout) == (0, True)
 
 
 def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_path: Path) -> None:
@@ -79,8 +75,9 @@ def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_pa
     crontab.write_text(
         "PGPASSWORD=hunter2a\n@daily dump\nPGPASSWORD=hunter2b\n@hourly curl https://u:hunter2c@example.com\n"
     )
-    imported = own_site.server.succeeds("schedule", "import", crontab, "--user", "--source", "db1")
+    imported = own_site.server.succeeds("schedule", "import", crontab, "--user", "--source", "db1", code=2)
     assert "hunter2" not in imported
+    assert own_site.request("GET", "/api/v1/schedules").json()["schedules"] == []
 
     commands = [line for line in imported.splitlines() if line.startswith("  dts ")]
     assert len(commands) == 5

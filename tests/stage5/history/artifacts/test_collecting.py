@@ -9,7 +9,7 @@ import pytest
 
 from stage5_ops.base.agent_api.artifact_paths import fit_together, is_path
 from stage5_ops.history.archive.opening import Archive
-from tests.stage5.history.artifacts.conftest import MakeSystem, System, files
+from tests.stage5.history.artifacts.conftest import MakeSystem, System, files, tree
 
 pytestmark = pytest.mark.long
 
@@ -147,14 +147,51 @@ def test_a_full_spool_is_reported_and_has_room_again_after_the_upload(system: Sy
     assert not machine.ran("c", files(b=b"12345678")).error
 
 
-def test_a_file_with_a_secret_is_kept_and_the_run_has_a_warning(system: System) -> None:
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_file_with_a_secret_is_not_kept_and_the_task_fails(system: System, fails: bool) -> None:
     machine, secrets = system.machine(), {"db": "Blue$ky!27@home"}
-    leave = files(a=b"." * 65_530 + b"Blue%24ky!27%40home", b=b"Blue$ky", c=b"!27@home", d=b"Blue$ky!27@home")
-    machine.ran("a", leave, secrets=secrets)
+    moved = b"." * 2_000_000 + b"Blue$ky!27@home"
+    leave = files(a=b"." * 65_530 + b"Blue%24ky!27%40home", b=b"Blue$ky", c=b"!27@home", d=moved, e=b"last")
+    result = machine.ran("a", leave, secrets=secrets, fails=fails)
+    spooled = b"".join(tree(machine.home / "spool").values())
     machine.upload()
-    (warning,) = system.task("a").warnings
-    assert (warning.kind, warning.message.rpartition(": ")[2]) == ("secret-in-artifact", "a, d")
-    assert kept_and_skipped(system, "a") == (list("abcd"), {})
+    assert (result.status, result.retryable, result.warnings) == ("FAILED", False, ())
+    assert result.error.startswith("$TASK_ARTIFACTS/a was not kept: it contains a secret of this task")
+    assert kept_and_skipped(system, "a") == (list("bce"), {"a": "SECRET", "d": "SECRET"})
+    assert spooled.startswith(b"Blue$ky!27@homelast{")
+    assert len(spooled) < 2000
+
+
+def test_a_secret_in_a_name_is_masked_also_if_the_file_is_not_kept(system: System) -> None:
+    def leave(folder: Path) -> None:
+        (folder / "0-hunter\\two").symlink_to("nowhere")
+        (folder / "key").mkdir()
+        for name in ("a-hunter\\two.sql", "b-hunter\\two", "b-other-value", "key/with-slash"):
+            (folder / name).touch()
+
+    machine = system.machine()
+    result = machine.ran("a", leave, secrets={"a": "hunter\\two", "b": "other-value", "c": "key/with-slash"})
+    machine.upload()
+    assert kept_and_skipped(system, "a") == (["a-***.sql", "b-***", "***"], {"0-***": "LINK", "b-***": "NAME"})
+    assert result.error.startswith("$TASK_ARTIFACTS/0-*** was not kept")
+
+
+def test_a_file_that_shares_only_the_frame_of_a_secret_is_kept(system: System) -> None:
+    key = "MIIEvQIBADANBgkqhkiG9w0BAQEFAASC"
+    secret = f"apiVersion: v1\ntoken: Blue$ky!27\n-----BEGIN CERTIFICATE-----\n{key}\n-----END CERTIFICATE-----\n"
+    leave = files(manifest=b"apiVersion: v1\n-----BEGIN CERTIFICATE-----\n", key=key.encode(), token=b"Blue$ky!27")
+    machine = system.machine()
+    machine.ran("a", leave, secrets={"config": secret})
+    machine.upload()
+    assert kept_and_skipped(system, "a") == (["manifest"], {"key": "SECRET", "token": "SECRET"})
+
+
+def test_the_warning_of_an_older_agent_about_a_secret_fails_the_task(system: System) -> None:
+    agent = system.machine().agent
+    agent.end(agent.running("a"), warnings=[{"kind": "secret-in-artifact", "message": "change the secret"}])
+    result = system.task("a").result
+    assert result
+    assert (result.status, result.error) == ("FAILED", "change the secret")
 
 
 def test_a_spool_that_cannot_be_written_fails_the_task(system: System) -> None:

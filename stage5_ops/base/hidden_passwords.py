@@ -1,0 +1,67 @@
+"""What viewers get in place of the passwords that somebody has written into a task."""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import Any
+
+from common.domain.responses import Page
+from common.domain.task import Task
+from common.features.admission.hidden_values import FIELDS_WITH_PASSWORDS
+from common.features.stage5.http_call import call_text
+from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.text.passwords import HIDDEN, hide_in_field, is_password, is_password_header
+
+_DATA = frozenset({"args", "kwargs", "labels", "tags", "params", "returned", "notify"})
+"""Fields in which a key like `env` is only a word."""
+_MEMBER = re.compile(r'("([\w-]{1,100})"\s*:\s*")((?:\\.|[^"\\])*+)')
+
+
+def without_passwords(value: Any, exempt: Collection[str] = (), project: str = DEFAULT_PROJECT) -> Any:
+    """Return a copy of a task, a definition or another result of an operation, with *** for passwords at any depth.
+
+    The objects of the projects in `exempt` keep theirs. One that names no project belongs to that around it.
+    """
+    if isinstance(value, Mapping):
+        return _of_document(value, exempt, str(value.get("project") or project))
+    if type(value) in (list, tuple):
+        return type(value)(without_passwords(item, exempt, project) for item in value)
+    if isinstance(value, Page):
+        return replace(value, tasks=without_passwords(value.tasks, exempt))
+    if isinstance(value, Task) and value.project not in exempt:
+        fields = {name: _hidden((name,), getattr(value.spec, name)) for name in FIELDS_WITH_PASSWORDS}
+        return replace(value, spec=value.spec.model_copy(update=fields))
+    return value
+
+
+def _of_document(document: Mapping[str, Any], exempt: Collection[str], project: str) -> dict[str, Any]:
+    shown = dict(document)
+    for name, value in document.items():
+        # Lists of schedules have the `command`, and the `body` of a dead letter may be a task.
+        if name in (*FIELDS_WITH_PASSWORDS, "command"):
+            shown[name] = value if project in exempt else _hidden((name,), value)
+        elif name == "body" and isinstance(value, str):
+            shown[name] = _MEMBER.sub(_hidden_member, value)
+        elif name == "tasks" and isinstance(value, Mapping):
+            # These names are chosen by users.
+            shown[name] = {step: without_passwords(task, exempt, project) for step, task in value.items()}
+        elif name not in _DATA and not isinstance(value, str | int | float | None):
+            shown[name] = without_passwords(value, exempt, project)
+    # A request for approval repeats a call as text.
+    if isinstance(shown.get("http"), Mapping) and shown.get("content"):
+        shown["content"] = call_text(shown["http"])
+    return shown
+
+
+def _hidden(path: tuple[str, ...], value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return {key: _hidden((*path, key), item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_hidden((*path, str(at)), item) for at, item in enumerate(value)]
+    return hide_in_field(path, value) if isinstance(value, str) else value
+
+
+def _hidden_member(member: re.Match[str]) -> str:
+    """Hide a text in JSON that may be invalid or cut."""
+    before, name, text = member.groups()
+    return before + (HIDDEN if is_password(name, text) or is_password_header(name, text) else text)
