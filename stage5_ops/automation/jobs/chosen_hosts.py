@@ -59,10 +59,10 @@ class ChosenHosts:
         except Rejected as error:
             return str(error)
         for task in job.tasks.values():
-            for free in free_parameters(task, job.params):
-                chosen = _texts(run.params.get(free.name)) - _texts(job.params[free.name].default)
-                if chosen and chosen - _texts(list(self._written(run.job_id, free.name, set()))):
-                    return phrase("http.chosen-host", _REFUSAL, *free, run.job_id)
+            for name, secret, limit in free_parameters(task, job.params):
+                chosen = _texts(run.params.get(name)) - _texts(job.params[name].default)
+                if chosen and chosen - _texts(list(self._written(run.job_id, name, set()))):
+                    return phrase("http.chosen-host", _REFUSAL, name, secret, limit, run.job_id)
         return ""
 
     def _written(self, job_id: str, name: str, seen: set[tuple[str, str]]) -> Iterator[Any]:
@@ -93,10 +93,10 @@ class ChosenHosts:
 
     def _steps(self, job_id: str) -> Iterator[tuple[str, WorkflowTaskSpec]]:
         """Yield the steps that name a job, each after the id of its own job; '' in the workflow of a schedule."""
-        schedules = [("", schedule) for schedule in self._trusted_schedules]
-        for outer, definition in (*self._trusted_jobs.items(), *schedules):
-            if definition.workflow:
-                yield from ((outer, step) for step in definition.workflow.tasks.values() if step.job == job_id)
+        workflows = [(outer, job.workflow) for outer, job in self._trusted_jobs.items()]
+        for outer, workflow in (*workflows, *(("", schedule.workflow) for schedule in self._trusted_schedules)):
+            if workflow:
+                yield from ((outer, step) for step in workflow.tasks.values() if step.job == job_id)
 
     @cached_property
     def _trusted_jobs(self) -> Mapping[str, Job]:

@@ -33,8 +33,8 @@ def free_hosts(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[M
     english = (
         "the parameter {0} chooses who gets the secret {1}, and everybody who may run the job can set it; give {0} {2}"
     )
-    for free in free_parameters(task, parameters):
-        yield Mistake((*path, "http", "url"), "", phrase("http.free-host", english, *free))
+    for name, secret, limit in free_parameters(task, parameters):
+        yield Mistake((*path, "http", "url"), "", phrase("http.free-host", english, name, secret, limit))
 
 
 def free_parameters(task: TaskSpec, parameters: Parameters) -> Iterator[FreeParameter]:

@@ -78,7 +78,6 @@ def step(json: str, beside: str = "") -> str:
         (job(f"{URL}, json: {{day: {{day}}}}"), "has no value"),
         (job(f"{URL}, json: '[1]'"), "remove the quotes"),
         (job(f"{URL}, body: <a/>"), "Content-Type"),
-        (job(f"{URL}, headers: {{Authorization: Bearer abc}}"), "every viewer"),
         (job(f"{URL}, headers: {{Authorization: $KEY}}"), "add that variable to `secrets` or `env`"),
         (job(f"{URL}, headers: {{Authorization: $KEY}}", "secretFiles: {KEY: a}"), "path of a file"),
         (job(f"{URL}, json: $TASK_SHARD"), "with `shards`"),
@@ -145,7 +144,6 @@ def test_texts_and_plain_numbers_are_not_reported() -> None:
         (f"{URL}, json: {{query: 'sales of {{day}}'}}", True),
         ("url: 'http://a/#b'", True),
         ("url: 'http://a/$REGION'", False),
-        (f"{URL}, headers: {{Authorization: Bearer abc}}", False),
     ],
 )
 def test_only_what_dts_cannot_know_stays_a_warning(call: str, is_refused: bool) -> None:

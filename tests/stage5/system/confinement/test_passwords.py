@@ -133,4 +133,4 @@ def test_the_copy_of_a_viewer_cannot_replace_a_password(teams: Teams) -> None:
         assert PASSWORD in root.call(path).text
     task = vera.call("/api/v1/tasks/billing-plain").json
     assert "as viewers see it" in root.call("/api/v1/tasks", "POST", {"content": "a", "env": task["env"]}).text
-    assert root.call("/api/v1/tasks", "POST", {"content": "# dts: ignore plain-text\necho token=***"}).status < 300
+    assert root.call("/api/v1/tasks", "POST", {"content": "# dts: ignore[plain-text]\necho token=***"}).status < 300
