@@ -24,7 +24,8 @@ from stage5_ops.access.secrets.models import SecretChange
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.projects import member
 from tests.stage5.system.confinement.conftest import YEARLY, Teams
-from tests.stage5.system.runners.test_every_route import LIVE, MAY, Endpoint, endpoints, roles
+from tests.stage5.system.runners.endpoints import LIVE, Endpoint, endpoints
+from tests.stage5.system.runners.test_every_route import MAY, roles
 from tests.stage5.system.runners.world import MARK, Seen, Visitor
 
 TASK, THING = {"content": "true"}, f"{MARK}-thing"

@@ -9,7 +9,7 @@ from common.text.passwords import hide_in_field, is_hidden_in_field
 from stage5_ops.base.hidden_passwords import without_passwords
 from stage5_ops.system.confinement.viewers import ViewerService
 from tests.stage5.system.confinement.conftest import YEARLY, Teams
-from tests.stage5.system.runners.test_every_route import LIVE, endpoints
+from tests.stage5.system.runners.endpoints import LIVE, endpoints
 from tests.stage5.system.runners.world import Visitor
 
 PASSWORD = "hunter2"

@@ -6,7 +6,6 @@ The routes come from the running application. roles.txt says who may use each, a
 import io
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -14,9 +13,9 @@ import pytest
 from stage5_ops.console.security import FORM
 from stage5_ops.system.runners.rules import PAGES, ROUTES
 from tests.stage5.console.conftest import ORIGIN
+from tests.stage5.system.runners.endpoints import LIVE, Endpoint, endpoints
 from tests.stage5.system.runners.world import MARK, Seen, Visitor, World
 
-LIVE = {"X-Live": "1", "X-Live-Since": "0"}
 MAY = {
     "": {"anyone"},
     "runner": {"anyone", "runner"},
@@ -25,48 +24,6 @@ MAY = {
     "admin": {"anyone", "viewer", "operator", "admin"},
 }
 OTHER_CALLERS = [caller for caller in MAY if caller != "runner"]
-_PARAMETER = re.compile(r"<(?:\w+:)?([a-z]+)\w*>")
-
-
-@dataclass(frozen=True)
-class Endpoint:
-    """A route of the API, or a page. `path` has its parameters in angle brackets."""
-
-    method: str
-    path: str
-    is_page: bool
-
-    def __str__(self) -> str:
-        return f"{self.method} {self.path}"
-
-    def paths(self, ids: dict[str, list[str]]) -> list[tuple[str, str]]:
-        """Return its path for each of the objects that fit, and the object's id."""
-        found = _PARAMETER.search(self.path)
-        return [(self.path_of(one), one) for one in ids.get(found[1], ())] if found else []
-
-    def path_of(self, object_id: str) -> str:
-        path = self.path.replace("/runs/<number>", "/runs/1").replace("<day>", "2027-03-01")
-        return _PARAMETER.sub(object_id, path)
-
-    def ask(self, visitor: Visitor, path: str) -> Seen:
-        if path.endswith(":search"):
-            path += "?grep=output"
-        if not self.is_page:
-            return visitor.call(path, self.method, {} if path.endswith("/runs") and self.method == "POST" else None)
-        seen = visitor.page(path, self.method)
-        if path == "/logout":
-            visitor.log_in()
-        return seen
-
-
-def endpoints(world: World) -> list[Endpoint]:
-    """Return those of the application; reading comes first."""
-    found = [
-        Endpoint(method, rule.rule, rule.endpoint.startswith("console."))
-        for rule in world.app.url_map.iter_rules()
-        for method in (rule.methods or set()) - {"HEAD"}
-    ]
-    return sorted(found, key=lambda one: (one.method != "GET", one.method == "DELETE", str(one)))
 
 
 def roles() -> dict[str, set[str]]:
