@@ -74,7 +74,7 @@ class Admission(stage5.Admission):
             check_secrets(self._store, tasks_with_jobs, work.refusal, work.project)
             self._check_hosts(work)
         # A receiver that was removed later must not keep the work from running, nor a task from passing it on.
-        if work.way in (Way.SUBMIT, Way.DEFINE) and not _is_by_task(work):
+        if work.way in (Way.SUBMIT, Way.DEFINE) and not work.is_by_task:
             check_receivers(self._store, work.notify, work.job, work.refusal, work.project)
 
     def check_copy(self, stored: StoredWorkflow) -> None:
@@ -218,14 +218,6 @@ def _run_of(part: object) -> JobRun | None:
         return part.job_run
     origin = part.trust.origin if part.trust else ""
     return Origin.of(origin).job
-
-
-def _is_by_task(work: Work) -> bool:
-    """Return whether a running task has submitted all of the work."""
-    parts = work.around or work.tasks
-    if not parts:
-        return False
-    return all(isinstance(part, MayBeRun) and part.is_by_task for part in parts)
 
 
 def _check_scheduled_time(work: Work) -> None:

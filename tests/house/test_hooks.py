@@ -29,7 +29,6 @@ from stage5_ops.automation.calendars.working_days import expiring_calendars, rea
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
-from stage5_ops.automation.notifications.operations import StoreReceivers
 from stage5_ops.automation.pause_records.terminal import mark_paused
 from stage5_ops.automation.pause_records.texts import lost_pause_warnings
 from stage5_ops.automation.pauses.decision import decide_with_pauses
@@ -96,7 +95,6 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
 class _Plugins(
     StoreProjects,
     LeftOutMachines,
-    StoreReceivers,
     StoreJobs,
     StoreCalendars,
     StoreRetries,

@@ -9,6 +9,7 @@ from common.domain.errors import Rejected
 from common.domain.task import TaskSpec
 from common.features.notifications.receivers import NotifyValue
 from common.features.stage5.files import bundles_of
+from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 
 
@@ -70,3 +71,9 @@ class Work:
     def notify(self) -> list[NotifyValue]:
         """All its `notify` fields."""
         return [notify for parts in (self.around, self.tasks) for part in parts if (notify := part.notify)]
+
+    @property
+    def is_by_task(self) -> bool:
+        """Whether a running task has submitted all of it."""
+        parts = self.around or self.tasks
+        return bool(parts) and all(isinstance(part, MayBeRun) and part.is_by_task for part in parts)

@@ -1,11 +1,11 @@
 """Finds the jobs and schedules that name a secret."""
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from common.domain.batches import batches
-from common.features.notifications.receivers import secrets_of_receivers
+from common.features.notifications.receivers import SECRET, secrets_of_receivers
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.store import read_projects
@@ -24,14 +24,26 @@ BATCH = 200
 
 def users_of(store: TaskStore, name: str) -> dict[str, list[str]]:
     """Return the ids of its `jobs` and `schedules`, in its own project. Raises Unavailable."""
+    return _definitions(store, name, lambda spec_json: _names(spec_json, name))
+
+
+def is_receiver(store: TaskStore, name: str) -> bool:
+    """Return whether the server, a project, a job or a schedule sends notifications to it. Raises Unavailable."""
+    if name == CHAT_SECRET or notified_projects(store, name):
+        return True
+    url = json.dumps(f"{SECRET}:{name}")
+    return any(_definitions(store, name, lambda spec_json: url in spec_json).values())
+
+
+def _definitions(store: TaskStore, name: str, wanted: Callable[[str], bool]) -> dict[str, list[str]]:
     own = Names(store, frozenset([Names(store).project(name)]))
     job_ids = own.listed(JobKeys(store.keys).all, "set")
     specs = zip(job_ids, read_jobs(store, job_ids, JobHash.spec_json, strict=False), strict=True)
-    jobs = [job_id for job_id, job in specs if _names(job.spec_json, name)]
+    jobs = [job_id for job_id, job in specs if wanted(job.spec_json)]
     schedule_ids, schedules = own.listed(store.keys.schedules, "zset"), list[str]()
     for batch in batches(schedule_ids, BATCH):
         found = zip(batch, store.schedules(batch), strict=True)
-        schedules += [key for key, stored in found if stored and _names(stored.spec_json, name)]
+        schedules += [key for key, stored in found if stored and wanted(stored.spec_json)]
     return {"jobs": jobs, "schedules": sorted(schedules)}
 
 

@@ -2,7 +2,6 @@
 
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
-from common.features.queries.documents import with_warnings
 from common.features.schedules.timetable import LARGEST
 from stage4_api.api import problems
 from stage4_api.api.operation_routes import plain_route, route_for
@@ -73,8 +72,7 @@ def put_job(context: Context, request: Request) -> Reply:
         raise conflict(request, no_job(job_id))
     if not changed.answer.done:
         raise conflict(request, _changed(job_id, changed.document["revision"]))
-    document = with_warnings(changed.document, context.receiver_warnings(request.body.document()))
-    document |= preferred_fields(request, changed)
+    document = {**changed.document, **preferred_fields(request, changed)}
     return Reply(document, 201 if changed.created else 200, {"Location": PATH.format(jobId=job_id)})
 
 

@@ -14,7 +14,9 @@ from common.domain.tracing import as_server
 from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
-from stage5_ops.automation.notifications.delivery.webhooks import ChatBusy, InvalidMessage, NotSent
+from common.text.timestamps import to_seconds_or_zero
+from stage5_ops.automation.notifications.delivery.webhooks import InvalidMessage, NotSent
+from stage5_ops.automation.notifications.new_chat import NewChat
 from stage5_ops.automation.notifications.rate_limiter import Postponed
 from stage5_ops.automation.notifications.store import NotificationStore, StoredNotification, Tried
 from stage5_ops.automation.notifications.streaks import REMINDER, TEST
@@ -30,6 +32,8 @@ Each crash delays a whole queue by HELD. A shorter claim could end while the rec
 """
 FIRST, FACTOR, LONGEST = 5.0, 3.0, 3600.0
 """The wait after the first try, by how much it grows, and the longest one, in seconds."""
+SHARE_OF_AGE = 0.25
+"""A wait of more than SOONEST is at most this part of the message's age."""
 SOONEST = 60.0
 """A new message for the receiver shortens a longer wait to so many seconds."""
 INVALID_TRIES = 5
@@ -53,9 +57,14 @@ class Sender(Protocol):
     ) -> str: ...
 
 
-def retry_delay(tries: int, asked: float = 0.0) -> float:
-    """Return how many seconds to wait after so many tries, if the receiver has asked for `asked`."""
-    return max(asked, min(LONGEST, FIRST * FACTOR ** min(tries - 1, 10)))
+def retry_delay(tries: int, age: float, asked: float = 0.0) -> float:
+    """Return how many seconds to wait after so many tries of a message that is `age` seconds old.
+
+    Each new message causes a try, so the count alone could mean an hour's wait after a block of ten minutes.
+    """
+    by_tries = FIRST * FACTOR ** min(tries - 1, 10)
+    by_age = max(SOONEST, age * SHARE_OF_AGE)
+    return max(asked, min(LONGEST, by_tries, by_age))
 
 
 class Notifier(Service):
@@ -68,6 +77,7 @@ class Notifier(Service):
 
     def __init__(self, store: TaskStore, courier: Sender, by: str, clock: Clock) -> None:
         self._store, self._courier, self._by, self._clock = NotificationStore(store), courier, by, clock
+        self._new_chat = NewChat(store)
         self._threads: dict[threading.Thread, str] = {}
         """Each with its project; '' is `default` and the server."""
         self._claims: dict[tuple[str, str], float] = {}
@@ -144,20 +154,27 @@ class Notifier(Service):
                 if self._clock.wait(self._closed, REST):
                     raise
 
-    def _tried(self, stored: StoredNotification) -> Tried:
-        body, headers = stored.body, json.loads(stored.headers_json or "{}")
+    def _deliver(self, stored: StoredNotification) -> str:
+        headers = json.loads(stored.headers_json or "{}")
         job = stored.job_id or ""
+        return self._courier.send(stored.notification_id, stored.url, stored.body, headers, stored.default, job=job)
+
+    def _test_new_chat(self, test: StoredNotification) -> str:
+        url = self._new_chat.url(test)
+        answer = self._courier.send(test.notification_id, url, test.body)
+        self._new_chat.save(test, url)
+        return answer
+
+    def _tried(self, stored: StoredNotification) -> Tried:
         try:
-            answer = self._courier.send(stored.notification_id, stored.url, body, headers, stored.default, job=job)
+            answer = self._test_new_chat(stored) if stored.new_chat else self._deliver(stored)
         except Postponed as turn:
             return Tried("waiting", stored.error, turn.again_after)
         except NotSent as error:
             log.info("%s was not accepted: %s", stored.notification_id, error)
             soonest = max(SOONEST, error.again_after)
-            delay = retry_delay(stored.tries, error.again_after)
-            if isinstance(error, ChatBusy):
-                # Each new message causes a try, so the delay could grow to an hour during a block of ten minutes.
-                delay = min(delay, soonest)
+            age = to_seconds_or_zero(stored.tried_at) - to_seconds_or_zero(stored.created_at)
+            delay = retry_delay(stored.tries, age, error.again_after)
             # Those that failed together don't come back together.
             again = delay * random.uniform(1.0, 1.1)
             final = error.final or stored.event == TEST

@@ -20,7 +20,7 @@ def preview(
 ) -> AdoptionReport:
     """Return what `add` would do. Raises InvalidProject, NeedsAdmin and Unavailable."""
     check_id(project)
-    check_change(StoredProject(project), settings)
+    check_change(store, StoredProject(project), settings)
     with only_checking():
         store.require([PROJECTS], InvalidProject)
     return Adoption(store, project, agents, borrow).report(settings.max_waiting)

@@ -110,7 +110,7 @@ class StoreProjects(Operations):
                 return ChangeResult(Answer.NOT_FOUND, None)
             check_shared(self._store)
             settings = _with_changes(old, fields)
-            check_change(old, settings)
+            check_change(self._store, old, settings)
             answer = projects.put(old, settings)
         return ChangeResult(answer, dict(self._project_document(projects.get(project_id))))
 

@@ -1,7 +1,6 @@
 """Projects in the REST API."""
 
-from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated
 
 from pydantic import Field
 from typing_extensions import TypedDict
@@ -9,7 +8,6 @@ from typing_extensions import TypedDict
 from common.domain.responses import ChangeResult
 from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
-from common.features.operations.declarations import Document
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, PROJECT_ID
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, PROJECT_REFUSED, Problem
@@ -76,7 +74,7 @@ def add_project(context: Context, request: Request) -> Reply:
     if report["adopted"] and (losing := _members(context, DEFAULT_PROJECT)):
         report["notes"].append(f"a role in default does not cover what {name} adopts: {', '.join(losing)}")
     added = None if new.dry_run else service.project(name)
-    warnings = _with_warnings(context, added)["warnings"] if added else []
+    warnings = added["warnings"] if added else []
     report |= {"projectId": name, "everywhere": _members(context, EVERYWHERE), "warnings": warnings}
     return Reply(report, 201 if changed.answer is Answer.OK else 200)
 
@@ -86,7 +84,7 @@ def set_project(context: Context, request: Request) -> Reply:
     name, fields = request.path["projectId"], request.body.model_dump(by_alias=True, exclude_unset=True)
     changed = retry_once(lambda: StoreProjects.on(context.service).set_project(name, fields, request.actor))
     _check_found(name, changed)
-    return Reply(_with_warnings(context, changed.document or {}))
+    return Reply(changed.document or {})
 
 
 def remove_project(context: Context, request: Request) -> Reply:
@@ -115,10 +113,6 @@ def _refused(result: str, obstacles: list[str]) -> Problem:
 def _check_found(name: str, changed: ChangeResult) -> None:
     if changed.answer is Answer.NOT_FOUND:
         raise Problem(NOT_FOUND, f"there is no project {name!r}")
-
-
-def _with_warnings(context: Context, project: Mapping[str, Any]) -> Document:
-    return {**project, "warnings": project["warnings"] or context.receiver_warnings(project)}
 
 
 ROUTES = [

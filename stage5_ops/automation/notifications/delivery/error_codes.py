@@ -1,35 +1,54 @@
-"""Decides by the codes in a refusal whether the receiver or the message is at fault."""
+"""The errors that are known to be about one message or its address. After any other error, a message waits.
 
-from stage5_ops.automation.notifications.delivery.responses import is_blocked, response_error, response_fields
-from stage5_ops.automation.notifications.delivery.webhooks import ChatBusy, InvalidMessage, NotSent, Reply
+Chats and mail servers publish no complete list of their errors. An unknown one may mean "too many messages", so
+giving up could lose the report of a failure.
+"""
 
-_INVALID_STATUSES = (400, 413, 422)
-_BUSY = {
-    "dingtalk": (-1, 90002, 90018, 90030, 130101, 410100, 660026),
-    "feishu": (2200, 9499, 11232, 11233, 230020, 99991400),
-    "wecom": (-1, 45009, 45033),
+import re
+
+from stage5_ops.automation.notifications.delivery.responses import response_fields
+from stage5_ops.automation.notifications.delivery.webhooks import Reply
+
+_TOO_LARGE = 413
+_INVALID_REQUEST = (400, 422)
+"""A program means the message by these. Chats also use them for their limits."""
+_CHAT_CODES = {
+    "dingtalk": ("430101", "430102", "430103", "430104"),
+    "discord": ("50035",),
+    "feishu": ("19024", "230022", "230025", "230028"),
 }
-"""Too many messages, or a fault of the chat's servers."""
-_UNUSABLE_ROBOT = {
-    "dingtalk": (300001, 300005, 310000, 400013, 400101, 400102, 400106),
-    "feishu": (19001, 19007, 19021, 19022),
-    "wecom": (93000, 93004, 93008),
+"""The content is not allowed, is too long, or lacks the robot's keyword."""
+_CHAT_TEXTS = {
+    "dingtalk": ("keyword", "关键词"),
+    "feishu": ("bad request",),
+    "slack": ("invalid_payload", "invalid_blocks", "msg_too_long"),
+    "telegram": ("message is too long", "can't parse entities"),
+    "wecom": ("exceed max length",),
 }
-"""The robot is disabled or unknown, or it does not accept this sender."""
-_ABOUT_MESSAGE = {("dingtalk", "310000"): "keyword", ("feishu", "9499"): "bad request"}
-"""These codes have several meanings. With these words in its text, the error is about the message."""
+"""The same for errors that have no code, or one with several meanings."""
+_MAIL_ERROR = re.compile(
+    r"""\b5\.1\.(1|2|3|6|10)\b                          # RFC 3463: the address does not exist
+      | \b5\.(2\.3|3\.4|6\.\d)\b                        # RFC 3463: the size or the content of the mail
+      | (mailbox|user)\ not\ found | user\ unknown | no\ such\ user | bad\ address\ syntax
+      | content\ (denied|rejected)
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
 
 
-def error_class(form: str, reply: Reply) -> type[NotSent]:
-    """Return the class of error for a refusal. `form` names the chat, and is '' for a program."""
+def is_about_message(form: str, reply: Reply) -> bool:
+    """Return whether a receiver may accept other messages. `form` names the chat, and is '' for a program."""
+    if reply.status == _TOO_LARGE:
+        return True
+    if not form:
+        return reply.status in _INVALID_REQUEST
     fields = response_fields(reply.body) or {}
-    code = str(fields.get("errcode", fields.get("code", fields.get("StatusCode"))))
-    if (words := _ABOUT_MESSAGE.get((form, code))) and words in response_error(reply.body).lower():
-        return InvalidMessage
-    if code in map(str, _BUSY.get(form, ())) or is_blocked(form, fields):
-        return ChatBusy
-    if code in map(str, _UNUSABLE_ROBOT.get(form, ())):
-        return NotSent
-    # Any other code may be about the message, like a banned word. No chat publishes a complete list of such codes.
-    has_error_in_200 = reply.status // 100 == 2 and response_error(reply.body)
-    return InvalidMessage if reply.status in _INVALID_STATUSES or has_error_in_200 else NotSent
+    code = str(fields.get("errcode", fields.get("code")))
+    text = reply.body.decode(errors="replace").lower()
+    return code in _CHAT_CODES.get(form, ()) or any(words in text for words in _CHAT_TEXTS.get(form, ()))
+
+
+def is_about_mail(code: int, text: str) -> bool:
+    """Return whether a mail server will never accept this mail, or never deliver to its address."""
+    # Postfix refuses an unknown sender in the same words as an unknown recipient.
+    return code // 100 == 5 and bool(_MAIL_ERROR.search(text)) and "sender" not in text.lower()

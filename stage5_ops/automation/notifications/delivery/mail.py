@@ -19,6 +19,7 @@ from common.transports.tls import Tls
 from dts_client.proxy import ascii_host
 from dts_client.tls import unverified_context, with_cert_file_problem
 from stage5_ops.automation.notifications.delivery.addresses import is_loopback
+from stage5_ops.automation.notifications.delivery.error_codes import is_about_mail
 from stage5_ops.automation.notifications.delivery.responses import redact
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
 
@@ -26,6 +27,8 @@ PORTS = {"smtp": 587, "smtps": 465}
 ADDRESS = re.compile(r'([^\s,;:<>@"()\[\]\\]+)@([^\s,;<>@"()\\]+)')
 CONTINUE, LOGGED_IN = 334, 235
 """Answers of a server to AUTH."""
+LOGIN_AGAIN_AFTER = 3600.0
+"""The seconds after a refused login. Repeating a wrong password more often could lock the account."""
 _EXAMPLE = "is not like smtp://mail.example.com:587 or smtps://user:password@mail.example.com"
 
 
@@ -82,10 +85,9 @@ class MailServer:
         try:
             return self._deliver(message, within)
         except smtplib.SMTPRecipientsRefused as error:
-            raise self._refusal("the address", *next(iter(error.recipients.values()))) from error
+            raise self._refusal(error, *next(iter(error.recipients.values()))) from error
         except smtplib.SMTPResponseException as error:
-            what = _REFUSED.get(type(error), "the mail")
-            raise self._refusal(what, error.smtp_code, error.smtp_error) from error
+            raise self._refusal(error, error.smtp_code, error.smtp_error) from error
         except smtplib.SMTPNotSupportedError as error:
             raise NotSent(f"the mail server refuses it: {error}", final=True) from error
         except OSError as error:
@@ -145,7 +147,7 @@ class MailServer:
         elif "CRAM-MD5" in offered and f"{self.user}{self.password}".isascii():
             code, text = server.login(self.user, self.password)
         else:
-            raise NotSent("the mail server offers neither AUTH PLAIN nor LOGIN: check DTS_SMTP_URL", final=True)
+            raise NotSent("the mail server offers neither AUTH PLAIN nor LOGIN: check DTS_SMTP_URL")
         if code != LOGGED_IN:
             raise smtplib.SMTPAuthenticationError(code, text)
 
@@ -153,10 +155,13 @@ class MailServer:
         texts = (f"\0{self.user}\0{self.password}", self.user, self.password)
         return [b64encode(text.encode()).decode() for text in texts]
 
-    def _refusal(self, what: str, code: int, text: bytes | str) -> NotSent:
-        """A code from 500 on is permanent. Repeating a wrong login for a day could lock the account."""
+    def _refusal(self, error: smtplib.SMTPException, code: int, text: bytes | str) -> NotSent:
         answer = f"{code} {self._shown(text if isinstance(text, str) else text.decode(errors='replace'))}"
-        return NotSent(f"the mail server refused {what}: {answer}", final=code // 100 == 5, answer=answer)
+        why = f"the mail server refused {_REFUSED.get(type(error), 'the mail')}: {answer}"
+        if isinstance(error, smtplib.SMTPAuthenticationError) and code // 100 == 5:
+            return NotSent(why, again_after=LOGIN_AGAIN_AFTER, answer=answer)
+        after_sender = isinstance(error, smtplib.SMTPRecipientsRefused | smtplib.SMTPDataError)
+        return NotSent(why, final=after_sender and is_about_mail(code, answer), answer=answer)
 
     def _shown(self, text: str) -> str:
         return redact(text, [self.password, *self._credentials()] if self.password else [])
@@ -166,6 +171,7 @@ _REFUSED: dict[type, str] = {
     smtplib.SMTPAuthenticationError: "the login in DTS_SMTP_URL",
     smtplib.SMTPSenderRefused: "the sender (DTS_SMTP_FROM)",
     smtplib.SMTPConnectError: "the connection",
+    smtplib.SMTPRecipientsRefused: "the address",
 }
 
 

@@ -39,8 +39,8 @@ class InvalidMessage(NotSent):
     """The receiver has refused this message, and may accept others."""
 
 
-class ChatBusy(NotSent):
-    """The chat refuses all messages for some minutes."""
+class PrivateAddress(NotSent):
+    """The settings don't allow the receiver's address."""
 
 
 class Reply(NamedTuple):
@@ -70,15 +70,19 @@ class WebhookClient:
         """Like `post`, with a GET request."""
         return self._exchange(url, None, headers, time())
 
-    def check(self, url: str, *, look_up: bool) -> None:
-        """Raise NotSent if no request to this URL would be made. Without `look_up`, host names pass."""
+    def private_address(self, url: str, *, look_up: bool) -> str:
+        """Return the error if the URL has no address that is allowed, or ''. Without `look_up`, host names pass."""
         parts = urlsplit(url)
         try:
             host = ascii_host(parts.hostname or "")
-            if look_up or is_loopback(host) or is_address(host):
+            if host and (look_up or is_loopback(host) or is_address(host)):
                 self._route(parts.scheme, host, parts.port or (443 if parts.scheme == "https" else 80))
-        except (OSError, ValueError) as error:
-            raise NotSent(_reason(error)) from error
+        except PrivateAddress as error:
+            return str(error)
+        except (NotSent, OSError, ValueError):
+            # A name that is unknown now may be known later.
+            pass
+        return ""
 
     def reach(self, url: str) -> None:
         """Connect to the URL's host or its proxy, and send nothing. Raises NotSent, OSError or ValueError."""
@@ -138,7 +142,7 @@ class WebhookClient:
             if is_allowed_address(address, self._allowed)
         ]
         if not public:
-            raise NotSent(private_address_error(host))
+            raise PrivateAddress(private_address_error(host))
         # A proxy gets only the first, and many proxies have no IPv6.
         return proxy, sorted(public, key=lambda address: ":" in address) if proxy else public
 

@@ -18,7 +18,7 @@ end
 
 local function finish(key)
   redis.call('HSET', key, 'state', state, 'triedAt', Time.stamp, 'error', problem)
-  redis.call('HDEL', key, 'nextAt', 'notBefore', 'headers')
+  redis.call('HDEL', key, 'nextAt', 'notBefore', 'headers', 'newChat')
   Shared.advance(hmget(key, 'queue') or queue, project)
 end
 

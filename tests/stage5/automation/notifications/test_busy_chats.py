@@ -1,4 +1,4 @@
-"""DingTalk, Feishu and WeCom have error codes, which say whether the chat or the message is at fault."""
+"""A message waits after every error of a chat, unless that is known to be about its content."""
 
 import json
 
@@ -36,6 +36,10 @@ def states(harness: NotificationHarness) -> list[str]:
         ("feishu", 9499, 200),
         ("feishu", 11232, 200),
         ("feishu", 11232, 400),
+        ("feishu", 19006, 200),
+        ("feishu", 777777, 400),
+        ("dingtalk", 777777, 200),
+        ("wecom", 777777, 200),
         ("wecom", 45009, 200),
         ("wecom", -1, 200),
     ],
@@ -65,15 +69,20 @@ def test_a_failure_and_its_recovery_survive_a_block_of_ten_minutes(
         ("dingtalk", {"errcode": 310000, "errmsg": "keywords not in content"}, "failed"),
         ("feishu", {"code": 9499, "msg": "too many request"}, "waiting"),
         ("feishu", {"code": 9499, "msg": "Bad Request"}, "failed"),
+        ("wecom", {"errcode": 40058, "errmsg": "invalid param 'key'"}, "waiting"),
+        ("wecom", {"errcode": 40058, "errmsg": "text.content exceed max length 2048"}, "failed"),
+        ("telegram", {"ok": False, "description": "Bad Request: chat not found"}, "waiting"),
+        ("telegram", {"ok": False, "description": "Bad Request: message is too long"}, "failed"),
     ],
 )
 def test_only_an_error_about_its_content_gives_a_message_up(
     harness: NotificationHarness, receiver: WebhookReceiver, form: str, answer: dict[str, object], first: str
 ) -> None:
     receiver.status, receiver.answer = 200, json.dumps(answer).encode()
-    harness.ends("import", notify=f"{form}+{receiver.url}")
+    url = f"{form}+{receiver.url}&chat_id=1"
+    harness.ends("import", notify=url)
     harness.notifies()
-    harness.ends("payout", notify=f"{form}+{receiver.url}")
+    harness.ends("payout", notify=url)
     let_pass(harness, minutes=5)
     assert states(harness) == [first, "waiting"]
 
@@ -92,10 +101,8 @@ def test_no_failure_of_an_outage_is_lost_in_a_block(harness: NotificationHarness
     assert [minute for minute in range(10) if f"import-{minute}" not in str(receiver.said)] == []
 
 
-@pytest.mark.parametrize(
-    ("form", "code"), [("dingtalk", 430102), ("dingtalk", 777777), ("feishu", 777777), ("wecom", 777777)]
-)
-def test_a_banned_word_does_not_hold_up_the_other_messages_whatever_its_code(
+@pytest.mark.parametrize(("form", "code"), [("dingtalk", 430102), ("feishu", 230022)])
+def test_a_banned_word_does_not_hold_up_the_other_messages(
     harness: NotificationHarness, receiver: WebhookReceiver, form: str, code: int
 ) -> None:
     answer_with(receiver, form, code)

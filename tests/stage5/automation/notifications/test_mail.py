@@ -136,28 +136,69 @@ def test_a_login_that_is_no_address_is_not_the_sender() -> None:
 
 
 @pytest.mark.long
-def test_a_wrong_password_is_tried_once_and_not_shown(harness: NotificationHarness, mailbox: SmtpServer) -> None:
+def test_a_wrong_password_is_tried_once_an_hour_and_not_shown(
+    harness: NotificationHarness, mailbox: SmtpServer
+) -> None:
     mailbox.answers["AUTH"] = "535 hunter2 is wrong"
     harness.set(smtp_url=f"smtp://ann:hunter2@127.0.0.1:{mailbox.port}")
     harness.ends("job", notify=OPS)
     harness.notifies()
-    harness.notifies(after=3600)
+    harness.ends("another", notify=OPS)
+    harness.notifies(after=3500)
     assert len(mailbox.logins) == 1
     assert harness.sent()[0]["error"] == "the mail server refused the login in DTS_SMTP_URL: 535 *** is wrong"
 
+    mailbox.answers.clear()
+    harness.notifies(after=500)
+    assert "task job failed" in mailbox.mails[0]["Subject"]
+
 
 @pytest.mark.long
-@pytest.mark.parametrize("command", ["AUTH", "MAIL", "RCPT", "DATA"])
-@pytest.mark.parametrize(("code", "state"), [(451, "waiting"), (550, "failed")])
-def test_only_temporary_refusals_are_tried_again(
-    command: str, code: int, state: str, harness: NotificationHarness, mailbox: SmtpServer
+@pytest.mark.parametrize(
+    ("command", "answer"),
+    [
+        ("AUTH", "454 4.7.0 Too many login attempts"),
+        ("MAIL", "550 5.4.5 Daily user sending limit exceeded"),
+        ("MAIL", "550 5.1.1 no such user"),
+        ("RCPT", "550 Mailbox unavailable or access denied"),
+        ("RCPT", "550 5.1.0 Sender address rejected: User unknown"),
+        ("RCPT", "450 4.1.1 User unknown"),
+        ("DATA", "550 Sender frequency limited"),
+        ("DATA", "550 5.4.5 Daily user sending limit exceeded"),
+        ("DATA", "554 a new reason"),
+    ],
+)
+def test_a_mail_arrives_after_a_refusal_that_was_not_about_it(
+    command: str, answer: str, harness: NotificationHarness, mailbox: SmtpServer
 ) -> None:
-    mailbox.answers[command] = f"{code} not now"
+    mailbox.answers[command] = answer
     harness.set(smtp_url=f"smtp://ann:hunter2@127.0.0.1:{mailbox.port}")
     harness.ends("job", notify=OPS)
     harness.notifies()
-    assert harness.sent()[0]["state"] == state
-    assert harness.sent()[0]["error"].endswith(f"{code} not now")
+    assert harness.sent()[0]["error"].endswith(answer)
+
+    mailbox.answers.clear()
+    harness.notifies(after=60)
+    assert harness.sent()[0]["state"] == "sent"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("command", "answer"),
+    [
+        ("RCPT", "550 5.1.1 The email account that you tried to reach does not exist"),
+        ("RCPT", "550 Mailbox not found"),
+        ("DATA", "550 Mail content denied"),
+        ("DATA", "552 5.3.4 Message size exceeds fixed limit"),
+    ],
+)
+def test_a_mail_is_given_up_for_its_address_or_its_content(
+    command: str, answer: str, harness: NotificationHarness, mailbox: SmtpServer
+) -> None:
+    mailbox.answers[command] = answer
+    harness.ends("job", notify=OPS)
+    harness.notifies()
+    assert harness.sent()[0]["state"] == "failed"
 
 
 @pytest.mark.long

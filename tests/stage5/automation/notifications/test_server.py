@@ -47,20 +47,16 @@ def test_the_message_its_link_and_its_command_lead_to_the_cause(tmp_path: Path) 
             assert site.dts("notify", "list").stdout.count("workflow.failed") == 1
 
 
-def test_a_refused_receiver_is_named_at_the_start_and_where_it_is_stored(tmp_path: Path) -> None:
+def test_a_receiver_that_can_never_work_is_refused_where_it_is_written(tmp_path: Path) -> None:
     file = tmp_path / "backup.yaml"
     file.write_text(f"jobId: backup\ntask: {{content: 'true', notify: '{REFUSED}'}}\n")
-    settings = {"DTS_NOTIFY_URL": f"{REFUSED},mailto:ops@localhost,secret:ops", "DTS_NOTIFY_NETWORKS": "127.0.0.1"}
-    with Site(tmp_path, settings) as site:
+    with Site(tmp_path, {"DTS_NOTIFY_URL": "secret:ops", "DTS_NOTIFY_NETWORKS": "127.0.0.1"}) as site:
         site.start()
-        until(lambda: "receiver 3 of DTS_NOTIFY_URL will get no" in site.server.log, within=60)
-        assert "DTS_SMTP_URL is not set" in site.server.log
+        until(lambda: "receiver 1 of DTS_NOTIFY_URL will get no" in site.server.log, within=60)
         add = ("schedule", "add", "--every", "1h", "--notify")
-        for text in (
-            site.server.log,
-            site.dts("apply", str(file)).stderr,
-            site.dts(*add, REFUSED, "a", "true").stderr,
-        ):
-            assert "will get no messages: 127.0.0.2 has a private address" in text
-            assert "hunter2" not in text
-        assert "no messages" not in site.dts(*add, "http://127.0.0.1:9/", "b", "true").stderr
+        for words in (("apply", str(file)), (*add, REFUSED, "a", "true"), ("submit", "--notify", REFUSED, "true")):
+            refused = site.dts(*words)
+            assert refused.returncode == 2
+            assert "can get no messages: 127.0.0.2 has a private address" in refused.stderr
+            assert "hunter2" not in refused.stderr
+        assert site.dts(*add, "http://127.0.0.1:9/", "b", "true").returncode == 0
