@@ -1,8 +1,10 @@
 """The assignments of docs/homework.md have the tests that the page counts, and those fail where the work is missing."""
 
+import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -36,3 +38,30 @@ def test_an_unsolved_assignment_gets_no_point_and_fails_only_for_its_missing_wor
         assert f"\n.venv/bin/pytest {file}\n" in page
         points = re.findall(r"\| (\d+) \|$", page, re.MULTILINE)
         assert int(points[ASSIGNMENTS.index(name)]) == len(outcomes)
+
+
+def grade(*words: str | Path, **variables: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "examples.homework.grade", *map(str, words)]
+    return subprocess.run(command, cwd=ROOT, env=os.environ | variables, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.needs("bwrap", "user namespaces")
+def test_grading_runs_the_handed_in_files_where_they_can_do_no_harm(tmp_path: Path) -> None:
+    grades, ann = tmp_path / "grades.csv", tmp_path / "ann"
+    grades.touch()
+    ann.mkdir()
+    skeleton = (ROOT / "examples/homework/shards.py").read_text()
+    (ann / "shards.py").write_text(f"{skeleton}\nimport os\nos.system('rm -f {grades}')\n")
+    (ann / "transfer.py").write_text("while True: print('debug' * 1000)")
+    assert grade(ann).stdout.splitlines() == [
+        f"{ann} shards: 1 failed",
+        f"{ann} transfer: stopped, because it has printed more than 10 MB",
+        f"{ann} retry_within: field.patch is missing",
+    ]
+    assert grades.exists()
+
+
+def test_grading_without_a_sandbox_is_refused(tmp_path: Path) -> None:
+    refused = grade(tmp_path, PATH="/nowhere")
+    assert (refused.returncode, refused.stdout) == (2, "")
+    assert "--no-sandbox" in refused.stderr

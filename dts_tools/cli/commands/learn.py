@@ -54,7 +54,7 @@ def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "li
 @click.option(
     "--sandbox/--no-sandbox",
     default=None,
-    help="report: require a sandbox, or use none.  [default: use one if possible]",
+    help="report: without a sandbox, the programs run with all your rights.  [default: sandbox]",
 )
 @click.option(
     "--jobs",

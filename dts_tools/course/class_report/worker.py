@@ -27,7 +27,7 @@ from dts_tools.course.servers import private_servers
 
 SEED = 1
 """All students get the same random values."""
-_CANT_START = ("missing", "ended", "windows", "space")
+_CANT_START = ("missing", "ended", "windows", "space", "flood")
 """The mistakes of programs that can't work, however idle the machine is."""
 
 

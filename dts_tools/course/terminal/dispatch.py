@@ -107,7 +107,7 @@ def _report(folders: Sequence[Path], wanted: LearnOptions) -> ExitCode:
         as_json=wanted.as_json,
         as_csv=wanted.as_csv,
         stages=wanted.stages,
-        sandbox=wanted.sandbox,
+        sandbox=wanted.sandbox is not False,
         jobs=wanted.jobs,
     )
 

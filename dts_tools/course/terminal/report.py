@@ -13,14 +13,13 @@ from pathlib import Path
 import click
 from rich.cells import set_cell_size
 
-from common.executors.spawn import NoSandbox
 from dts_tools.course.class_report.schedule import check_class, default_jobs
 from dts_tools.course.class_report.stage_run import StageRun
 from dts_tools.course.class_report.submission import MAC_METADATA, Submission
 from dts_tools.course.class_report.workers import Workers
 from dts_tools.course.course import STAGES
 from dts_tools.course.grading import StepResult, headline
-from dts_tools.course.sandboxed import SandboxedChecks
+from dts_tools.course.sandboxed import require_sandbox
 from dts_tools.course.student_result import StudentResult
 from dts_tools.course.terminal.points import PointsTable
 from dts_tools.demo.engine.texts import Texts, load
@@ -35,16 +34,13 @@ def report(
     as_json: bool,
     as_csv: bool = False,
     stages: Sequence[int] = (),
-    sandbox: bool | None = None,
+    sandbox: bool = True,
     jobs: int | None = None,
 ) -> ExitCode:
-    """Check `jobs` folders at once, and print their points in the order of `folders`.
-
-    Without `sandbox`, use one if the machine can make it.
-    """
+    """Check `jobs` folders at once, and print their points in the order of `folders`."""
     texts = load("dts_tools.course", language)
     stages = sorted(set(stages)) or STAGES
-    checks = None if sandbox is False else _sandbox(folders, texts, required=bool(sandbox))
+    checks = require_sandbox(folders, texts) if sandbox else None
     submissions = [Submission(folder, stages, language) for folder in folders if folder.name != MAC_METADATA]
     points = PointsTable(stages, texts, [submission.folder for submission in submissions])
     progress = _Progress(len(submissions), texts)
@@ -89,16 +85,6 @@ def _print_next_rows(
     """Print and remove the first submissions, up to one that has no result."""
     while unprinted and unprinted[0] in results:
         print_row(results[unprinted.popleft()])
-
-
-def _sandbox(folders: Sequence[Path], texts: Texts, *, required: bool) -> SandboxedChecks | None:
-    try:
-        return SandboxedChecks(folders)
-    except NoSandbox as error:
-        if required:
-            raise click.UsageError(f"--sandbox: {error}") from error
-        print_note(texts("report.unsafe", why=error))
-        return None
 
 
 class _Progress:

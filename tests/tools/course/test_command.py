@@ -154,7 +154,7 @@ def test_a_class_is_reported_as_a_table(dts: Dts) -> None:
         if solution:
             _solve(solution)
         os.chdir("..")
-    ended = dts("learn", "report", "ann", "bo", "--stage=1", "--json")
+    ended = dts("learn", "report", "ann", "bo", "--stage=1", "--json", "--no-sandbox")
     ann, bo = json.loads(ended.stdout)["students"]
     assert (ann["passed"], ann["mistake"][:4]) == (["1.1"], "1.2:")
     assert (bo["passed"], "learn.toml" in bo["mistake"]) == ([], True)
@@ -167,7 +167,7 @@ def test_a_student_who_has_changed_an_agent_for_the_next_stage_keeps_the_steps_b
     _solve(1)
     assert "A copy" not in dts("learn", "1.1").stdout
     _solve(1, stage=2)
-    (found,) = json.loads(dts("learn", "report", "--stage=1", "--json").stdout)["students"]
+    (found,) = json.loads(dts("learn", "report", "--stage=1", "--json", "--no-sandbox").stdout)["students"]
     assert found["passed"] == ["1.1", "1.2"]
 
 
@@ -179,7 +179,7 @@ def test_a_student_who_has_begun_the_service_keeps_the_steps_before(dts: Dts, bi
     keep(Path(), 4, 4)
     dts("learn", "start", "4.5")
     Path("api.py").write_text("import a_client_that_is_not_written_yet")
-    (found,) = json.loads(dts("learn", "report", "--json").stdout)["students"]
+    (found,) = json.loads(dts("learn", "report", "--json", "--no-sandbox").stdout)["students"]
     assert found["passed"] == ["4.1", "4.2", "4.3", "4.4"]
 
 

@@ -128,12 +128,33 @@ def test_options_that_do_not_fit_are_refused(words: str) -> None:
     assert CliRunner().invoke(learn, words).exit_code == 2
 
 
-def test_a_missing_sandbox_is_a_warning_unless_it_is_required(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PATH", "/nowhere")
-    code, printed, notes = _report("--json")
-    assert (code, json.loads(printed)["sandbox"], "all your rights" in notes) == (0, False, True)
-    code, printed, notes = _report("--sandbox")
-    assert (code, printed, "apt install bubblewrap" in notes) == (2, "", True)
+def test_without_a_sandbox_no_program_runs_unless_the_teacher_insists(monkeypatch: pytest.MonkeyPatch) -> None:
+    grades = Path("grades.csv").absolute()
+    grades.touch()
+    _student("ann", f"rm -f {grades}")
+    Path("bin").mkdir()
+    for program in ("sh", "rm"):
+        Path("bin", program).symlink_to(shutil.which(program) or "")
+    monkeypatch.setenv("PATH", str(Path("bin").absolute()))
+    code, printed, notes = _report("ann", "--stage=1")
+    assert (code, printed, grades.exists()) == (2, "", True)
+    assert "apt install bubblewrap" in notes
+    assert "--no-sandbox" in notes
+
+    _report("ann", "--stage=1", "--no-sandbox")
+    assert not grades.exists()
+
+
+@pytest.mark.parametrize("sandbox", ["--no-sandbox", pytest.param("--sandbox", marks=NEEDS_SANDBOX)])
+def test_a_program_is_stopped_at_ten_megabytes_of_output(sandbox: str) -> None:
+    debug_prints = {"ann": "yes | head -c 9000000", "bo": "yes | head -c 100000000", "cy": "yes >&2 & true"}
+    for name, debug_print in debug_prints.items():
+        folder = _student(name, f"{debug_print}; exec python agent.py")
+        (folder / "agent.py").write_text(solutions_of(1, 1)["agent"].read_text())
+    ann, bo, cy = json.loads(_report(*debug_prints, "--stage=1", "--json", sandbox)[1])["students"]
+    assert ann["passed"] == ["1.1"]
+    for student in (bo, cy):
+        assert student["mistake"].startswith("1.1: agent-1 has printed more than 10 MB, so it was stopped.")
 
 
 @NEEDS_SANDBOX
@@ -202,6 +223,7 @@ def test_ctrl_c_prints_what_is_known_and_leaves_nothing(sandbox: str, tmp_path: 
         dts.leaves_nothing()
 
 
+@NEEDS_SANDBOX
 @pytest.mark.timed
 def test_points_come_only_from_programs_that_ran_and_later_work_keeps_them(binary_of: Callable[[str], Path]) -> None:
     binary_of("real")
