@@ -14,7 +14,6 @@ from common.features.admission.refusal import refuse, refused
 from common.features.admission.variables import When
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
-from common.features.notifications.receivers import list_receivers
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_project_of
 from common.features.upgrades.versions import JOBS, STAGE_5_FEATURES, features_used
@@ -46,9 +45,8 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
     if uses_stage_5:
         _STAGE_5.target(store).check(work)
     # A receiver that stops working later must not keep work from running, nor a task from passing it on.
-    if store.refuse_receivers and work.way.is_new and work.notify and not work.is_by_task:
-        urls = [receiver["url"] for notify in work.notify for receiver in list_receivers(notify)]
-        store.refuse_receivers(urls, work.refusal)
+    if store.dead_receivers and work.way.is_new and work.notify and not work.is_by_task:
+        store.dead_receivers.refuse(work.notify, work.refusal)
 
 
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:

@@ -5,13 +5,12 @@ A receiver takes the place of the team's chat. If it can never work, nobody hear
 
 from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import suppress
 from functools import lru_cache
 from urllib.parse import urlsplit
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, Rejected
-from common.features.notifications.receivers import MAIL, secret_of
+from common.features.notifications.receivers import MAIL, NotifyValue, list_receivers, secret_of
 from common.settings import Settings
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
@@ -32,7 +31,7 @@ _HOSTS_KEPT = 1000
 
 
 class DeadReceivers:
-    """Only task-managers have the settings for this check. Thread-safe; raises Unavailable."""
+    """A ReceiverCheck with the settings of a task-manager. Thread-safe; raises Unavailable."""
 
     def __init__(self, store: TaskStore, settings: Settings, clock: Clock) -> None:
         """Raises BadSetting if DTS_NOTIFY_URL has such a receiver."""
@@ -49,38 +48,41 @@ class DeadReceivers:
             if not secret_of(receiver.url) and (why := self._sender.refusal(receiver.url)):
                 raise BadSetting(f"DTS_NOTIFY_URL: receiver {number} can get no messages: {why}")
 
-    def refuse(self, urls: Iterable[str], error: type[Rejected]) -> None:
-        """Raise the error if one of these receivers can get no message. The caller must be allowed to use them."""
-        why = next(filter(None, self._reasons(sorted(set(urls)))), "")
+    def refuse(self, notify: Iterable[NotifyValue | None], error: type[Rejected]) -> None:
+        urls = {receiver["url"] for field in notify for receiver in list_receivers(field)}
+        names = {name for url in urls if (name := secret_of(url))}
+        stored = SecretStore(self._store).read(sorted(names)) if names else {}
+        for name, secret in stored.items():
+            try:
+                value = Vault(self._store).decrypt(secret)
+            except SecretError:
+                # That is a problem of the server, which `dts status` reports.
+                continue
+            self.refuse_secret(name, value, error)
+        self._refuse_urls(sorted(url for url in urls if not secret_of(url)), error)
+
+    def refuse_secret(self, name: str, value: str, error: type[Rejected]) -> None:
+        try:
+            receiver = parse_receiver(value)
+        except ValueError as wrong:
+            raise error(f"notifications are sent to the secret {name}, but it is no receiver: {wrong}") from None
+        self._refuse_urls([receiver.url], error)
+
+    def _refuse_urls(self, urls: Sequence[str], error: type[Rejected]) -> None:
+        why = next(filter(None, self._reasons(urls)), "")
         if why and not SharedSettings(self._store, self._process, self._record).has_better_sender():
-            raise error(
-                phrase("receiver-refused", "notify: this receiver can get no messages: {}", with_phrase_id(why))
-            )
+            english = "notify: this receiver can get no messages: {}"
+            raise error(phrase("receiver-refused", english, with_phrase_id(why)))
 
     def _reasons(self, urls: Sequence[str]) -> Iterator[str]:
         """Yield the result of each check: a reason, or ''."""
-        plain = [url for url in urls if not secret_of(url)]
-        for name, value in self._secret_values(urls):
-            try:
-                plain.append(parse_receiver(value).url)
-            except ValueError as error:
-                yield f"the secret {name} is not a receiver: {error}"
-        for url in plain:
+        for url in urls:
             yield self._sender.refusal(url)
         period = self._clock.monotonic() // KNOWN_FOR
-        origins = {_origin(url) for url in plain if urlsplit(url).scheme != MAIL}
+        origins = {_origin(url) for url in urls if urlsplit(url).scheme != MAIL}
         finished, _ = wait([self._look_up(origin, period) for origin in origins], LOOK_UP_WITHIN)
         for look_up in finished:
             yield look_up.result()
-
-    def _secret_values(self, urls: Sequence[str]) -> Iterator[tuple[str, str]]:
-        """Yield the name and value of each secret among the receivers. One that can't be read has its own check."""
-        names = [name for url in urls if (name := secret_of(url))]
-        if not names:
-            return
-        for name, secret in SecretStore(self._store).read(names).items():
-            with suppress(SecretError):
-                yield name, Vault(self._store).decrypt(secret)
 
     def _begin_look_up(self, origin: str, _period: float) -> Future[str]:
         return self._threads.submit(self._sender.private_address, origin)

@@ -2,7 +2,7 @@
 
 from common.domain.errors import InvalidProject, NeedsAdmin
 from common.domain.rights import EVERYWHERE, Role
-from common.features.notifications.receivers import list_receivers, secrets_of_receivers
+from common.features.notifications.receivers import secrets_of_receivers
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.scope import is_admin_of
 from common.store.tasks import TaskStore
@@ -33,8 +33,8 @@ def check_change(store: TaskStore, old: StoredProject, new: ProjectSettings) -> 
         if project_of_name(name, [old.id]) != old.id:
             english = "notify: the secret {0} does not belong to the project {1}; use one like {1}-chat"
             raise InvalidProject(phrase("manage.foreign-secret", english, name, old.id))
-    if store.refuse_receivers and new.notify != before.notify:
-        store.refuse_receivers([receiver["url"] for receiver in list_receivers(new.notify)], InvalidProject)
+    if store.dead_receivers and new.notify != before.notify:
+        store.dead_receivers.refuse([new.notify], InvalidProject)
 
 
 def check_shared(store: TaskStore) -> None:

@@ -55,7 +55,7 @@ WRITES: dict[str, Callable[[StoreService, str], object]] = {
 
 def start(harness: NotificationHarness, **settings: Any) -> None:
     """Let the task-manager have these settings."""
-    harness.store.refuse_receivers = DeadReceivers(harness.store, Settings.load({}, **settings), SystemClock()).refuse
+    harness.store.dead_receivers = DeadReceivers(harness.store, Settings.load({}, **settings), SystemClock())
 
 
 @pytest.fixture
