@@ -29,6 +29,7 @@ NEWER_SQLITE = (
     "install dts with a Python that has a newer SQLite, like those of uv, or use PostgreSQL (DTS_ARCHIVE_URL)"
 )
 _FORMS = "write sqlite:////path/to/archive.db or postgresql://USER:PASSWORD@HOST/DATABASE"
+_SEVERAL_HOSTS = "postgresql://USER:PASSWORD@/DATABASE?host=A:5432&host=B:5432&target_session_attrs=read-write"
 _READ_ONLY = "25006"
 """The SQLSTATE with which a standby refuses a write."""
 _ADVICE = {
@@ -157,7 +158,7 @@ def _parsed(text: str) -> sa.URL:
     try:
         url = sa.make_url(text)
     except (sa.exc.ArgumentError, ValueError):
-        hosts = ". Name several hosts like postgresql://USER:PASSWORD@/DATABASE?host=A:5432&host=B:5432"
+        hosts = f". Name several hosts like {_SEVERAL_HOSTS}"
         raise BadSetting(f"DTS_ARCHIVE_URL is not a valid URL; {_FORMS}{hosts if ',' in text else ''}") from None
     if url.drivername == "sqlite" and url.database and url.database != ":memory:" and not (url.host or url.query):
         # SQLAlchemy decodes the path only from 2.1 on.

@@ -38,6 +38,9 @@ def connect(params: dict[str, Any], timeout: float) -> TimedConnection:
     """Open a connection. Options in the URL override these defaults."""
     defaults: dict[str, Any] = {"connect_timeout": math.ceil(timeout), "application_name": "dts"}
     defaults["client_encoding"] = "utf8"
+    if any("," in str(params.get(name, "")) for name in ("host", "hostaddr")):
+        # Otherwise the first host that answers is used, even if it is a standby.
+        defaults["target_session_attrs"] = "read-write"
     # No prepared statements: the best plan depends on the values, and PgBouncer may not support them.
     connection = TimedConnection.connect(**(defaults | params), prepare_threshold=None)
     connection.deadline = time.monotonic() + timeout

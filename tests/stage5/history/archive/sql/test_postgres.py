@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from common.domain.errors import Unavailable
+from common.domain.errors import BadSetting, Unavailable
 from dts_tools.lab.ports import LOOPBACK
 from stage5_ops.history.archive.sql.database import ArchiveDatabase
 from tests.stage5.history.archive.sql.made import task
@@ -42,8 +42,13 @@ def test_archiving_continues_when_the_address_follows_a_failover(monkeypatch: py
         assert "must lead to the primary" in str(refused.value)
 
         both = f"postgresql://postgres@/postgres?host={LOOPBACK}:{first.port}&host={LOOPBACK}:{second.port}"
-        with closing(ArchiveDatabase(f"{both}&target_session_attrs=read-write", 60)) as with_both_hosts:
-            with_both_hosts.store([task("by either host")])
+        listed = f"postgresql://postgres@/postgres?host={LOOPBACK},{LOOPBACK}&port={first.port},{second.port}"
+        for number, url in enumerate((both, listed, f"{both}&target_session_attrs=read-write")):
+            with closing(ArchiveDatabase(url, 60)) as standby_first:
+                standby_first.store([task(f"by either host {number}")])
+        assert database.totals() == {"SUCCESS": 5}
+        with pytest.raises(BadSetting, match="host=B:5432&target_session_attrs=read-write"):
+            ArchiveDatabase("postgresql://dts@db-1:5432,db-2:5432/dts")
 
 
 def test_the_url_of_the_manual_works_with_the_root_ca_and_errors_ask_for_it(
