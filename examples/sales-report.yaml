@@ -11,8 +11,8 @@ task:
   timeout: 10m
   # psql quotes each :'variable', so no value becomes a part of the SQL.
   content: |
-    # Files in $TASK_ARTIFACTS are kept for download. A server without an archive does not set it.
-    csv="${TASK_ARTIFACTS:-.}/sales-$PARAM_REGION-$PARAM_DAY.csv"
+    # Files in $TASK_ARTIFACTS are kept for download.
+    csv="$TASK_ARTIFACTS/sales-$PARAM_REGION-$PARAM_DAY.csv"
     psql --no-password --no-psqlrc --csv -v ON_ERROR_STOP=1 -o "$csv" \
       -v day="$PARAM_DAY" -v region="$PARAM_REGION" -v top="$PARAM_TOP" <<'SQL'
     SELECT product, count(*) AS orders, sum(amount) AS amount

@@ -18,7 +18,7 @@ from stage5_ops.agents.secrets.leaks import LeakFinder
 from stage5_ops.base.agent_api.artifact_protocol import ListRequest, not_kept
 
 VARIABLE = "TASK_ARTIFACTS"
-_UNSET = "$TASK_ARTIFACTS is not set, because the server has no archive. Set one up, or write ${TASK_ARTIFACTS:-.}"
+_NO_ARCHIVE = "the server has no archive. Set one up (`dts docs archive#set-it-up`), or write the files elsewhere"
 
 
 def has_artifacts(task: Task) -> bool:
@@ -56,10 +56,9 @@ class ArtifactsExecutor:
     limits: KnownLimits
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
-        if not self.limits.keeps_files():
-            if relies_on(task.spec, VARIABLE):
-                return replace(failure(Reason.SPAWN_ERROR, _UNSET), retryable=False)
-            return self.executor.run(task, cancelled, output)
+        if not self.limits.keeps_files() and relies_on(task.spec, VARIABLE):
+            # It would fail after its work, which may not be safe to repeat.
+            return replace(failure(Reason.SPAWN_ERROR, f"${VARIABLE} can't be kept: {_NO_ARCHIVE}"), retryable=False)
         try:
             directory = self.directories.acquire(self.owner_of(task))
         except OSError as error:
@@ -85,7 +84,7 @@ class ArtifactsExecutor:
     def _with_files(self, result: Result, task: Task, directory: Directory) -> Result:
         limits = self.limits.current()
         if not limits.files:
-            return result.incomplete(f"${VARIABLE} was not kept: the server has no archive")
+            return result.incomplete(f"${VARIABLE} was not kept: {_NO_ARCHIVE}")
         uid = directory.owner[0] if directory.owner else os.geteuid()
         leaks = LeakFinder(task.secret_values)
         try:

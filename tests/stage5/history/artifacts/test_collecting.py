@@ -40,19 +40,22 @@ def test_a_directory_that_was_changed_goes_to_no_other_task(system: System) -> N
     assert len(set(machine.given)) == 3
 
 
-def test_without_an_archive_a_task_gets_no_variable(make_system: MakeSystem) -> None:
+@pytest.mark.parametrize(
+    "content", ['df > "${TASK_ARTIFACTS:-.}/a"', 'test -z "$TASK_ARTIFACTS" || cp a "$TASK_ARTIFACTS"', "./report"]
+)
+def test_without_an_archive_only_a_task_that_leaves_files_fails(make_system: MakeSystem, content: str) -> None:
     system = make_system(None)
     machine = system.machine()
-    machine.ran("a", files(a=b"1"))
-    assert (machine.given, system.listed("a")["state"]) == ([None], "off")
+    result = machine.ran("a", files(a=b"1"), content=content)
+    assert (result.status, result.retryable, "no archive" in result.error) == ("FAILED", False, True)
+    assert system.listed("a")["state"] == "off"
+    assert machine.ran("b", files(), content=content).status == "SUCCESS"
 
 
 def test_without_an_archive_a_command_that_relies_on_the_variable_fails_before_it_runs(make_system: MakeSystem) -> None:
     machine = make_system(None).machine()
     result = machine.ran("a", files(), content='df > "$TASK_ARTIFACTS/disks"')
     assert (result.status, "no archive" in result.error, machine.given) == ("FAILED", True, [])
-    assert not machine.ran("b", files(), content='df > "${TASK_ARTIFACTS:-.}/disks"').error
-    assert not machine.ran("c", files(), content='test -z "$TASK_ARTIFACTS" || cp a "$TASK_ARTIFACTS"').error
 
 
 def test_links_and_special_files_are_reported_and_not_followed(system: System, tmp_path: Path) -> None:
