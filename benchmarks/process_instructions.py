@@ -63,6 +63,7 @@ def _count(stage: int, tasks: int, slots: int, folder: Path) -> dict[str, int]:
     port = _free_port()
     env = os.environ | {
         "DTS_REDIS_URL": f"redis://127.0.0.1:{port}",
+        "DTS_DURABILITY": "fast",
         "DTS_HOME": str(folder),
         "DTS_EXECUTORS": json.dumps({TYPE: "dts_tools.bench.noop:NoOp"}),
         "DTS_SLOTS": str(slots),

@@ -30,16 +30,21 @@ def read_variable(environ: Mapping[str, str], name: str) -> str | None:
 
     The file also counts where the variable is empty. Raises BadSetting, whose text never contains the value.
     """
-    value = trimmed(environ[name]) if name in environ else None
-    path = trimmed(environ.get(name + FILE, ""))
-    if value or not path:
-        return value
+    path = file_of(environ, name)
+    if not path:
+        return trimmed(environ[name]) if name in environ else None
     try:
         return trimmed(decode_text(Path(path).read_bytes(), repr(path)))
     except OSError as error:
         raise BadSetting(f"{name}{FILE}: can't read {path!r}: {error.strerror}") from error
     except BadText as error:
         raise BadSetting(f"{name}{FILE}: {error}") from None
+
+
+def file_of(environ: Mapping[str, str], name: str) -> str:
+    """Return the path of the file from which the variable `name` gets its value, or ''."""
+    path = trimmed(environ.get(name + FILE, ""))
+    return path if path and not trimmed(environ.get(name, "")) else ""
 
 
 def home_directory(environ: Mapping[str, str]) -> Path:

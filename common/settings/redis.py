@@ -29,6 +29,8 @@ class RedisSettings:
         "1 for a durable Redis with Sentinels, otherwise 0",
     )
     namespace: str = Field("", pattern=r"^[^\s*?\[\]]{0,64}$", description="a prefix for all Redis keys")
-    durability: Literal["fast", "durable"] = Field(
-        "fast", description="durable refuses a Redis whose settings could lose confirmed tasks"
+    durability: Literal["fast", "durable"] | None = Field(
+        None,
+        description="durable refuses a Redis whose settings could lose confirmed tasks, and fast accepts that risk; "
+        "if unset, durable for `dts server` and `python -m stage5_ops`, otherwise fast",
     )

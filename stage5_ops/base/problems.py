@@ -23,6 +23,7 @@ class ProblemKind(StrEnum):
     SERVER_DOWN = "server-down"
     ON_HOLD = "on-hold"
     NO_LEADER = "no-leader"
+    STORE_UNSAFE = "store-unsafe"
     REDUNDANCY_LOST = "redundancy-lost"
     SETTING_DIFFERS = "setting-differs"
     SETTING_MISSING = "setting-missing"

@@ -15,12 +15,13 @@ from dts_tools.lab.until import until
 from tests.stage5.hosting.server.running import AS_OWN_USER
 from tests.stage5.processes import Process, run_dts, start
 from tests.support.admin import ADMIN_TOKEN
+from tests.support.servers import IN_MEMORY
 
 WITHIN = 90.0
 
 
 class Roles:
-    """Processes with the same settings. Each has its own log."""
+    """Processes with the same settings. Each has its own log. Their Redis needs no files, unless `environ` says so."""
 
     def __init__(self, directory: Path, environ: Mapping[str, str]) -> None:
         self._directory, self._at_the_end = directory, ExitStack()
@@ -29,7 +30,13 @@ class Roles:
         self._ready: set[str] = set()
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("DTS_")}
         self.token = environ.get("DTS_API_TOKEN", ADMIN_TOKEN)
-        self._environ = {**inherited, **AS_OWN_USER, **environ, "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}"}
+        self._environ = {
+            **inherited,
+            **AS_OWN_USER,
+            **IN_MEMORY,
+            **environ,
+            "DTS_API_LISTEN": f"{LOOPBACK}:{self._port}",
+        }
 
     @property
     def url(self) -> str:

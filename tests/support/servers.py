@@ -91,6 +91,12 @@ class SharedDatabase:
         self._cleaner.flushdb()
 
 
+ON_DISK = ("--appendonly", "yes", "--appendfsync", "always")
+"""The options of a Redis that `dts server` and stage 5 accept by default."""
+IN_MEMORY = {"DTS_DURABILITY": "fast"}
+"""The setting with which they accept a Redis that has no files, like those that tests share."""
+
+
 class RedisProcess(SharedDatabase):
     """A server process on a free port. It ends with this process."""
 

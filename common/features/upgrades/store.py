@@ -90,6 +90,10 @@ class Features(ClockOperations):
         running = self._running()
         return {process.removeprefix("scheduler ") for process in running if process.startswith("scheduler ")}
 
+    def running_managers(self) -> set[str]:
+        """Like `running_schedulers`, for task-managers."""
+        return {process.removeprefix("manager ") for process in self._running() if process.startswith("manager ")}
+
     def running_versions(self) -> set[str]:
         """Return the versions of the schedulers and task-managers whose announcements have not expired."""
         return {_field_of(text, "version") for text in self._running().values()}

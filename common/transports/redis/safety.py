@@ -22,6 +22,11 @@ TURN_ON_AOF = (
     "and set DTS_REDIS_REPLICAS=1 and DTS_DURABILITY=fast"
 )
 
+_NO_CONFIG_FILE = (
+    ". This Redis has no configuration file, so also add the settings to its command line. "
+    "Otherwise its next start forgets them, and ignores the append-only file"
+)
+_ACCEPT_LOSS = "To accept that tasks can be lost or run twice, set DTS_DURABILITY=fast"
 _ALWAYS_NEEDED = ("scripts", "eviction")
 """The risks that count with any durability."""
 _READ_COMPUTED_KEY = "return redis.call('EXISTS', KEYS[1] .. ':computed')"
@@ -50,7 +55,7 @@ class Risk:
         return f"{self.problem}; {self.advice}"
 
 
-def check_server_safety(client: Redis, durability: str, namespace: str = "") -> list[Risk]:
+def check_server_safety(client: Redis, durability: str | None, namespace: str = "") -> list[Risk]:
     """Raise UnsafeServer if dts can't work with the server, or could lose tasks that `durability` promises to keep.
 
     Returns the other risks, for warnings. Raises Unavailable.
@@ -60,11 +65,13 @@ def check_server_safety(client: Redis, durability: str, namespace: str = "") -> 
     relevant = [risk for risk in found if durability == "durable" or risk.setting in _ALWAYS_NEEDED]
     refused = [risk for risk in relevant if risk.certain]
     if refused:
-        raise UnsafeServer(". ".join(map(str, refused)))
+        can_be_accepted = not any(risk.setting in _ALWAYS_NEEDED for risk in refused)
+        other_way = [_ACCEPT_LOSS] if can_be_accepted else []
+        raise UnsafeServer(". ".join([*map(str, refused), *other_way]))
     return [risk for risk in found if risk.certain or risk in relevant]
 
 
-def risks(client: Redis, info: Info, durability: str, namespace: str = "") -> Iterator[Risk]:
+def risks(client: Redis, info: Info, durability: str | None, namespace: str = "") -> Iterator[Risk]:
     """Yield the risks of a server whose answer to INFO is `info`. Raises what redis-py raises."""
     yield from _scripts(client, namespace)
     yield from _eviction(client, info)
@@ -133,7 +140,8 @@ def _how_to_set(name: str, value: str) -> str:
 
 def _persistence(client: Redis, info: Info) -> Iterator[Risk]:
     if not info.get("aof_enabled"):
-        yield Risk("persistence", "durability is 'durable', but this Redis keeps no append-only file", TURN_ON_AOF)
+        advice = TURN_ON_AOF + (_NO_CONFIG_FILE if info.get("config_file") == "" else "")
+        yield Risk("persistence", "durability is 'durable', but this Redis keeps no append-only file", advice)
         return
     found = {name: config_of(client, name) for name in DURABLE}
     for name, value in found.items():

@@ -20,6 +20,12 @@ def with_credentials(url: str, user: str, password: str) -> str:
     return parts._replace(netloc=f"{quote(user, safe='')}:{quote(password, safe='')}@{parts.netloc}").geturl()
 
 
+def address_of(url: str) -> str:
+    """Return the URL without its user, passwords and options."""
+    parts = urlsplit(url)
+    return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"
+
+
 def uses_sentinels(url: str) -> bool:
     """Return whether the URL uses Sentinels to find the master."""
     return urlsplit(url).scheme.endswith("+sentinel")

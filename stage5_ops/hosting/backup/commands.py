@@ -122,12 +122,14 @@ def restore(
 
     Use this after you have lost the server's data, or to move dts to another machine. It restores into the new data
     directory in --data, or into the empty Redis in DTS_REDIS_URL. If you give neither, it creates the default data
+    directory. With both --redis-url and --data, the store goes into that Redis, and the keys and the archive into the
     directory.
 
     \b
     Examples:
       dts restore dts.backup --data /srv/dts-restored
       DTS_REDIS_URL=redis://redis-1.internal dts restore dts.backup
+      dts restore dts.backup --redis-url redis://redis-1.internal --data /srv/dts-restored
       dts restore dts.backup --check
 
     If FILE is damaged or the target already has data, the command refuses before it writes anything. If a restore is

@@ -9,7 +9,6 @@ from redis import Redis
 from common.store.keys import Keys
 from common.text.timestamps import from_ms
 from common.transports.redis.client import redis_errors
-from common.transports.redis.safety import risks
 from common.transports.redis.when_full import ALLOW_WHEN_FULL, write_when_full
 from stage5_ops.hosting.server.keys import ServerKeys
 
@@ -112,9 +111,3 @@ class ServerStore:
             script = ALLOW_WHEN_FULL + _PROPOSE_BROKERS
             used, *others = self._redis.eval(script, len(keys), *keys, server, brokers, hold, *servers)
         return used, others
-
-    def is_durable(self) -> bool:
-        """Return False if this Redis is known to lose confirmed changes in a power cut."""
-        with redis_errors():
-            found = list(risks(self._redis, self._redis.info(), "durable"))
-        return not any(risk.setting == "persistence" and risk.certain for risk in found)

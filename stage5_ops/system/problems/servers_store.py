@@ -6,8 +6,16 @@ from typing import NamedTuple
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
+from common.transports.redis.when_full import ALLOW_WHEN_FULL, write_when_full
 from stage5_ops.system.problems.keys import ProblemKeys
+
+_ADD_IF_ALONE = """
+-- KEYS  1 problems:servers
+-- ARGV  1 the id of a data directory  2 its server
+if redis.call('HLEN', KEYS[1]) > redis.call('HEXISTS', KEYS[1], ARGV[1]) then return 0 end
+redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])
+return 1
+"""
 
 
 class ExpectedServer(NamedTuple):
@@ -19,6 +27,8 @@ class ExpectedServer(NamedTuple):
     """The address at which agents and clients reach this one server; '' if it is unknown."""
     private_address: str = ""
     """IP:PORT of its Valkey, if it is a member of a cluster."""
+    archive_in: str = ""
+    """Its data directory, if the archive is there. No other server can use the store then."""
 
 
 class ExpectedServers:
@@ -31,6 +41,16 @@ class ExpectedServers:
     def add(self, directory_id: str, server: ExpectedServer) -> None:
         """Record the server of a data directory. If its machine was renamed, the old name is no longer expected."""
         write_when_full(self._redis, "HSET", self._key, directory_id, json.dumps(server._asdict()))
+
+    def add_if_alone(self, directory_id: str, server: ExpectedServer) -> bool:
+        """Like `add`, but return False if another server is expected. Of two that start at once, one succeeds."""
+        record = json.dumps(server._asdict())
+        with redis_errors():
+            return bool(self._redis.eval(ALLOW_WHEN_FULL + _ADD_IF_ALONE, 1, self._key, directory_id, record))
+
+    def others(self, directory_id: str) -> list[ExpectedServer]:
+        """Return the servers of all other data directories."""
+        return [server for key, server in self._by_directory().items() if key != directory_id]
 
     def all(self) -> list[ExpectedServer]:
         """Return the servers, sorted by name."""

@@ -12,7 +12,7 @@ from stage5_ops.system.problems.servers_store import ExpectedServers
 
 _OF_THE_SYSTEM = frozenset({
     Kind.NO_LEADER, Kind.CLOCK_JUMPED, Kind.MEMORY_FULL, Kind.STEPS_STUCK, Kind.ARCHIVE_FAILING, Kind.ARCHIVE_BEHIND,
-    Kind.FILES_LOST, Kind.QUEUE_STALLED, Kind.OVERLOADED,
+    Kind.FILES_LOST, Kind.QUEUE_STALLED, Kind.OVERLOADED, Kind.STORE_UNSAFE,
     "server-down:ZooKeeper", "server-down:Kafka", "server-down:API",
     "redundancy-lost:ZooKeeper", "redundancy-lost:Kafka",
     "disk-full:server:store", "disk-full:server:archive", "disk-full:server:files", Kind.REDUNDANCY_LOST,

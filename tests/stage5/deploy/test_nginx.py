@@ -18,6 +18,8 @@ from stage5_ops.hosting.server.certificates import CertificateAuthority
 from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.machines import run_nginx, shipped_nginx
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.archives import local_variables
+from tests.support.servers import ON_DISK
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("nginx")]
 
@@ -72,7 +74,8 @@ class Front:
 
 @pytest.fixture
 def front(own_redis: OwnRedis, tmp_path: Path) -> Iterator[Front]:
-    env = {"DTS_REDIS_URL": own_redis().url, "DTS_API_PROXIES": "127.0.0.1", "DTS_API_DRAIN": "600"}
+    env = {"DTS_REDIS_URL": own_redis(*ON_DISK).url, "DTS_API_PROXIES": "127.0.0.1", "DTS_API_DRAIN": "600"}
+    env |= local_variables(tmp_path)
     with ExitStack() as stack:
         first, *others = (stack.enter_context(ServerProcess(tmp_path / name, env=env)) for name in "abc")
         keys = first.start(*OPTIONS).run("server", "keys", "export", "--data", first.data).stdout

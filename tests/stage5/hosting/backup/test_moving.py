@@ -15,7 +15,7 @@ from dts_tools.lab.until import until
 from stage5_ops.history.archive.sql.connections import WRITERS_LOCK
 from tests.stage5.agents.joined.servers import Site
 from tests.support.archives import on_shared_servers
-from tests.support.servers import RedisProcess
+from tests.support.servers import IN_MEMORY, RedisProcess
 
 pytestmark = pytest.mark.long
 
@@ -76,7 +76,7 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
             loading.result()
         agent.stop()
         old.server.kill()
-        with Site(tmp_path / "new", {**short, **archive, "DTS_REDIS_URL": target.url}) as new:
+        with Site(tmp_path / "new", {**short, **archive, **IN_MEMORY, "DTS_REDIS_URL": target.url}) as new:
             new.server.succeeds("restore", file)
             keys = old.dts("server", "keys", "export", "--data", old.server.data).stdout
             new.server.succeeds("server", "keys", "import", "--data", new.server.data, given=keys)

@@ -21,6 +21,7 @@ from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.servers import JoinedAgent
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import PROGRAM
+from tests.support.servers import ON_DISK
 
 pytestmark = pytest.mark.long
 
@@ -85,7 +86,7 @@ def test_a_revoked_local_agent_stays_away_until_its_file_is_deleted(server: Serv
 def test_a_separate_agent_has_no_secret_of_the_server_and_its_task_outlives_it(
     server: ServerProcess, own_redis: OwnRedis, tmp_path: Path
 ) -> None:
-    server.env |= {"DTS_REDIS_URL": own_redis().url, "DTS_RPC_SECRET": "s3cret" * 6, "DTS_SLOTS": "3"}
+    server.env |= {"DTS_REDIS_URL": own_redis(*ON_DISK).url, "DTS_RPC_SECRET": "s3cret" * 6, "DTS_SLOTS": "3"}
     with SeparateAgent("local", tmp_path / "agent") as agent:
         agent.beside(server)
         until(lambda: "waiting: no server" in agent.log)

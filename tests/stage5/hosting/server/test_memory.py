@@ -17,6 +17,7 @@ from tests.conftest import OwnRedis
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.stage5.processes import start
 from tests.support.archives import local_variables
+from tests.support.servers import IN_MEMORY
 
 pytestmark = pytest.mark.long
 MIB = 2**20
@@ -48,6 +49,7 @@ def site(tmp_path: Path, own_redis: OwnRedis, agent: str) -> Iterator[Site]:
     external = own_redis()
     # With this retention, archived output is due to leave after a second.
     env = {"DTS_REDIS_URL": external.url, "DTS_RETENTION": "2", "DTS_SLOTS": "4", **local_variables(tmp_path)}
+    env |= IN_MEMORY
     with ServerProcess(tmp_path, env=env) as server, ExitStack() as stack:
         server.start(*(["--no-agent"] if agent == "direct" else []))
         if agent == "direct":

@@ -15,6 +15,8 @@ from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage5.automation.notifications.receiver import receiving
 from tests.stage5.hosting.server.running import ServerProcess
+from tests.support.archives import local_variables
+from tests.support.servers import IN_MEMORY
 
 pytestmark = pytest.mark.long
 
@@ -47,7 +49,7 @@ def servers(folder: Path, url: str, *own: Mapping[str, str]) -> Iterator[list[Se
     with ExitStack() as stack:
         found = []
         for number, variables in enumerate(own):
-            env = {"DTS_REDIS_URL": url, "DTS_API_DRAIN": "0", "DTS_MANAGER": f"s{number}", **variables}
+            env = {"DTS_REDIS_URL": url, "DTS_API_DRAIN": "0", "DTS_MANAGER": f"s{number}", **IN_MEMORY, **variables}
             found.append(stack.enter_context(ServerProcess(folder / f"s{number}", env=env)))
         keys = found[0].start().run("server", "keys", "export", "--data", found[0].data).stdout
         for server in found[1:]:
@@ -94,7 +96,7 @@ def test_a_restore_without_the_retention_keeps_the_archive_even_if_nothing_is_re
 
 
 def test_each_failure_is_sent_although_two_of_three_servers_lack_the_url(own_redis: OwnRedis, tmp_path: Path) -> None:
-    usual = {"DTS_NOTIFY_NETWORKS": "127.0.0.1"}
+    usual = {"DTS_NOTIFY_NETWORKS": "127.0.0.1", **local_variables(tmp_path)}
     with (
         receiving() as receiver,
         servers(tmp_path, own_redis().url, usual | {"DTS_NOTIFY_URL": receiver.url}, usual, usual) as three,

@@ -20,6 +20,7 @@ from tests.conftest import OwnRedis
 from tests.stage5.history.archive.sql import made
 from tests.stage5.hosting.server.running import ServerProcess
 from tests.support.archives import local_variables, opened
+from tests.support.servers import ON_DISK
 from tests.support.small_disk import small_disk
 from tests.support.task_driver import AGENT, BOOT, TaskDriver
 
@@ -29,12 +30,13 @@ DAY_MS, MIB = 86_400_000, 2**20
 
 @pytest.mark.parametrize("archived", [True, False])
 def test_a_server_starts_on_a_full_redis_and_empties_it(tmp_path: Path, own_redis: OwnRedis, archived: bool) -> None:
-    external = own_redis()
+    external = own_redis(*ON_DISK)
     redis = external.client()
     store = TaskStore(redis)
     env = {"DTS_REDIS_URL": external.url, "DTS_API_DRAIN": "0", **(local_variables(tmp_path) if archived else {})}
+    options = () if archived else ("--no-archive",)
     with ServerProcess(tmp_path, env=env) as server:
-        server.start().stop()
+        server.start(*options).stop()
         driver = TaskDriver(store, Leases(redis, store.keys))
         for task_id in ("a", "b"):
             driver.submit(task_id)
@@ -44,7 +46,7 @@ def test_a_server_starts_on_a_full_redis_and_empties_it(tmp_path: Path, own_redi
         # It stays full whatever is deleted, so no step can pass by luck.
         redis.config_set("maxmemory", 1)
         server.env["DTS_RETENTION"] = "1" if archived else "86400"
-        server.launch()
+        server.launch(*options)
         until(lambda: not redis.zcard(store.keys.all_tasks))
         server.wait_until_ready()
         ProblemStore(store).request_scan(60)

@@ -21,7 +21,7 @@ from stage5_ops.agents.unreachable.agent import container
 from stage5_ops.agents.unreachable.agent.boots import BootRecords
 from stage5_ops.agents.unreachable.agent.machine import machine_identity
 from tests.stage5.agents.unreachable.agent import contained
-from tests.support.servers import SharedDatabase
+from tests.support.servers import IN_MEMORY, SharedDatabase
 
 pytestmark = pytest.mark.needs("root", "catatonit")
 
@@ -127,7 +127,7 @@ def test_a_snapshot_with_equal_inodes_proves_nothing(tmp_path: Path) -> None:
 
 def test_a_direct_agent_as_process_1_leaves_a_proof(tmp_path: Path, redis_at: SharedDatabase) -> None:
     agent = [sys.executable, "-m", "stage5_ops", "agent", "--id", "db1", "--redis-url", redis_at.url]
-    settings = {"DTS_HOME": str(tmp_path), "DTS_CGROUPS": "off", "DTS_RPC_SECRET": "s" * 32}
+    settings = {"DTS_HOME": str(tmp_path), "DTS_CGROUPS": "off", "DTS_RPC_SECRET": "s" * 32, **IN_MEMORY}
     with subprocess.Popen([*UNSHARE, *agent], env={**environment(), **settings}) as runtime:
         try:
             until(lambda: any(path.read_text() for path in tmp_path.glob("boots/db1/*.json")), within=60)
