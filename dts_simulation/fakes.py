@@ -20,6 +20,7 @@ from common.executors.containment.auto import AutoProcessGroups
 from common.executors.containment.orphans import kill_marked
 from common.executors.lookup import custom_types, load_executors
 from common.features.stage5.fields import LARGE_PARAMS, PARAM_FILES
+from common.features.stage5.trust import SANDBOX
 from common.features.upgrades.versions import RETURNS
 from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
@@ -184,7 +185,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_bundles: lambda *_: None,
         support_capacity: lambda *_: None,
         support_http: lambda *_: None,
-        support_sandbox: lambda *_: None,
+        support_sandbox: lambda agent, _: agent.lease_fields.update(untrusted=SANDBOX),
         support_values: lambda agent, _: agent.supported_task_fields.extend([RETURNS, PARAM_FILES, LARGE_PARAMS]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,

@@ -122,6 +122,8 @@ class Result:
     """Which parts of the returned value are masked or missing (stage5_ops.base.gaps)."""
     killed_programs: tuple[str, ...] = field(default=(), kw_only=True)
     """The names of the background processes that had not finished. Only the error leaves the agent."""
+    left_files: tuple[str, ...] = field(default=(), kw_only=True)
+    """The files that were left in the /tmp of a sandbox. Only the error leaves the agent."""
     retry_after: RetryTime | None = field(default=None, kw_only=True)
     """The time of the next attempt, if a function has raised RetryAfter."""
 
@@ -169,7 +171,7 @@ class Result:
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,
             self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
             self.warnings, self.exception, self.decorator_options, self.gaps_json,
-            killed_programs=self.killed_programs, retry_after=self.retry_after,
+            killed_programs=self.killed_programs, left_files=self.left_files, retry_after=self.retry_after,
         )  # fmt: skip
 
 

@@ -31,7 +31,7 @@ class ExecutionSettings:
         "", description="the user of tasks that name none, if the agent is root; dts-task or nobody if unset"
     )
     untrusted: Literal["run", "refuse", "sandbox"] = Field(
-        "run", description="what an agent does with tasks that no admin wrote: run, refuse or sandbox"
+        "sandbox", description="what an agent of stage 5 does with tasks that no admin wrote: sandbox, refuse or run"
     )
     sandbox_show: tuple[_Absolute, ...] = Field(
         (), description="more paths that tasks in a sandbox can read, comma-separated"

@@ -225,7 +225,10 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     checked first. In all other cases, the advice is to upgrade the agent.
     """
     if NOT_TRUSTED in lacks:
-        english = "refuses untrusted tasks; an admin can submit this one, or store its job or schedule"
+        english = (
+            "refuses untrusted tasks; an admin can submit this one, or store its job or schedule. "
+            "Or give the agent a sandbox, or `--untrusted run`: see `dts docs sandbox`"
+        )
         return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)
     if limit := lacking_limit(lacks):
         english = "can't enforce `{}`; leave that field out, or give the agent its own writable control group"

@@ -9,13 +9,16 @@ from typing import Protocol
 from common.domain.errors import InvalidTask
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.domain.tracing import caller
 from common.features.admission.checks import mistakes_of_task
 from common.features.admission.refusal import refuse, refused
 from common.features.admission.variables import When
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
+from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_project_of
+from common.features.stage5.untrusted_work import why_no_agent_accepts
 from common.features.upgrades.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.process.plugins import Hook
 from common.text.phrases import phrase
@@ -36,7 +39,7 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
     if isinstance(given, Work):
         work = given
     else:
-        work = _work_of(given, way)
+        work = _work_of(store, given, way)
     features = [*work.features, *features_used(work.notify, work.tasks, work.around)]
     # Features stay in use for ever, so the runs of a stored definition need not check them again.
     if work.way.is_new:
@@ -47,6 +50,8 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
     # A receiver that stops working later must not keep work from running, nor a task from passing it on.
     if store.dead_receivers and work.way.is_new and work.notify and not work.is_by_task:
         store.dead_receivers.refuse(work.notify, work.refusal)
+    if work.way.is_new and not caller.get().trusted:
+        _refuse_if_no_agent_accepts(store, work)
 
 
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
@@ -85,12 +90,31 @@ def why_id_is_foreign(store: BasicStore, run_id: str, project: str) -> str:
     return phrase("project.foreign-id", english, repr(run_id))
 
 
-def _work_of(given: Sequence[Submission] | Submission, way: Way) -> Work:
+def _refuse_if_no_agent_accepts(store: BasicStore, work: Work) -> None:
+    """Refuse untrusted work that would wait for ever, because the agents of stage 5 have no sandbox for it."""
+    runs = [part for part in work.around or work.tasks if isinstance(part, MayBeRun)]
+    # The child of a trusted task is trusted, although its caller is no admin.
+    if runs and all(run.trust and run.trust.trusted for run in runs):
+        return
+    why = why_no_agent_accepts(store, work.tasks, work.project)
+    # Repeating a request that was accepted must still be safe.
+    if why and not work.is_stored():
+        raise work.refusal(why)
+
+
+def _work_of(store: BasicStore, given: Sequence[Submission] | Submission, way: Way) -> Work:
     submissions = [given] if isinstance(given, Submission) else given
     features = []
     if not way.is_new and any(map(_belongs_to_job, submissions)):
         features.append(JOBS)
-    return Work(way, InvalidTask, submissions, features=features, project=_first_named_project(submissions))
+    return Work(
+        way,
+        InvalidTask,
+        submissions,
+        features=features,
+        project=_first_named_project(submissions),
+        is_stored=lambda: all(map(store.has_id_of, submissions)),
+    )
 
 
 def _belongs_to_job(task: Submission) -> bool:

@@ -1,6 +1,6 @@
 """Work: what common.features.admission.admit decides on."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
@@ -61,6 +61,8 @@ class Work:
     """The features that it needs beyond those of its fields."""
     project: str = field(default=DEFAULT_PROJECT, kw_only=True)
     """The project that it belongs to. It can use nothing of another one."""
+    is_stored: Callable[[], bool] = field(default=lambda: False, kw_only=True)
+    """Asks the store whether it has this work already, so that the request changes nothing."""
 
     @property
     def bundles(self) -> list[str]:

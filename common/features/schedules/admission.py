@@ -1,6 +1,7 @@
 """Passes schedules and their runs through the admission (common.features.admission.admit)."""
 
 from contextlib import suppress
+from dataclasses import replace
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
 from common.domain.task import Submission
@@ -26,7 +27,8 @@ def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> No
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
     tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
     around = (schedule, workflow) if workflow else (schedule,)
-    admit(store, Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project))
+    work = Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project)
+    admit(store, replace(work, is_stored=lambda: not _changes_stored(store, schedule_id, schedule)))
 
 
 def refuse_schedule_mistakes(store: TaskStore, schedule_id: str, schedule: Schedule) -> None:

@@ -58,6 +58,8 @@ class Trust:
     """Whether it has placeholders for values that it gets at its start (common.features.stage5.flows.shared_values)."""
     guest: bool = False
     """Whether this attempt runs on a machine of another project. Only the start gate sets it."""
+    sandbox_imposed: bool = False
+    """Whether this attempt runs in a sandbox that its task has not asked for. Only the agent sets it."""
     submitter: Submitter | None = None
     """Only for new work: the store makes it a descendant of that task, or refuses it if the attempt has ended."""
     origin: str = ""
@@ -156,10 +158,18 @@ def gives(wanted: str | None, trusted: bool) -> bool:
     return wanted == FROM_TRUSTED and trusted
 
 
+def untrusted_policy(lease: Mapping[str, str]) -> str:
+    """Return what the agent with this lease does with untrusted tasks.
+
+    A joined agent gets them only if its lease says so. The direct agents of stages 1 to 4 run all tasks.
+    """
+    return lease.get("untrusted") or (REFUSE if "joined" in lease else RUN)
+
+
 def kinds_refused(lease: Mapping[str, str]) -> frozenset[str]:
     """Return the KINDS that the agent with this lease must not get."""
     refused: frozenset[str] = frozenset()
-    if lease.get("untrusted") == REFUSE:
+    if untrusted_policy(lease) == REFUSE:
         refused = _NOT_TRUSTED
     known = set(lease.get("fields", "").split(","))
     if PROGRESS not in known:

@@ -1,6 +1,7 @@
 """Passes workflows through the admission (common.features.admission.admit)."""
 
 from collections.abc import Collection
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from common.domain.errors import InvalidWorkflow
@@ -33,7 +34,9 @@ def admit_run(store: "TaskStore", run: Run, way: Way = Way.SUBMIT) -> Run:
         return run
     steps, job = list(run.tasks.values()), run.job_run.job_id if run.job_run else ""
     features = [JOBS] if job or any(step.job or step.job_run for step in steps) else []
-    admit(store, Work(way, InvalidWorkflow, steps, [run], job, features, project=run.project or DEFAULT_PROJECT))
+    project = run.project or DEFAULT_PROJECT
+    is_stored = partial(_is_stored, store, run.workflow_id or "")
+    admit(store, Work(way, InvalidWorkflow, steps, [run], job, features, project=project, is_stored=is_stored))
     return cast(Run, stage5.ADMISSION.target(store).decide_inputs(run) if features else run)
 
 
@@ -43,8 +46,12 @@ def refuse_workflow_mistakes(
     """Raise InvalidWorkflow if a new workflow has a mistake. `around` is as for `mistakes_of_task`."""
     mistakes = refused(mistakes_of_workflow(workflow, around))
     # The store can have such a workflow from before a rule. Repeating its request must still be safe.
-    if mistakes and not store.workflows([workflow_id])[0]:
+    if mistakes and not _is_stored(store, workflow_id):
         refuse(mistakes, InvalidWorkflow)
+
+
+def _is_stored(store: "TaskStore", workflow_id: str) -> bool:
+    return bool(store.workflows([workflow_id])[0])
 
 
 def with_project(store: "TaskStore", workflow: Workflow) -> Workflow:

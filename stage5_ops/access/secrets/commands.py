@@ -300,5 +300,3 @@ def _print_stored(stored: Mapping[str, Any], *, as_json: bool, intended: str = "
     for mistake in stored.get("warnings", ()):
         if mistake["kind"] != intended:
             print_note(f"Warning: {mistake['message']}")
-    if warning := stored.get("warning"):
-        print_note(f"Warning: {warning}")

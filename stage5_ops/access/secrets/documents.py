@@ -37,8 +37,6 @@ class StoredSecret(SecretFields):
     projects: NotRequired[list[str]]
     """Its project, if the `notify` of that project names it."""
     warnings: NotRequired[list[SecretWarning]]
-    warning: NotRequired[str]
-    """On which agents an operator can read secrets or become admin."""
 
 
 class ListedSecret(SecretFields):

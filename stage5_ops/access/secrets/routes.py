@@ -8,20 +8,17 @@ import flask
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.errors import Rejected
-from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, NOT_JSON, SECRET_IN_USE, SECRET_REFUSED, Problem
 from stage4_api.api.requests import Condition, json_body
 from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec
-from stage5_ops.access.exposure import exposure_warning
 from stage5_ops.access.secrets.documents import RemovedSecret, RotationState, SecretList, StoredSecret
 from stage5_ops.access.secrets.models import MAX_VALUE, NAME, SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.access.secrets.transport import advice, is_confidential
-from stage5_ops.base.current_api import current_api
 
 _IDS = {"name": (NAME, "secret")}
 
@@ -61,9 +58,7 @@ def put_secret(context: Context, request: Request) -> Reply:
         stored = StoreSecrets.on(context.service).put_secret(name, request.body, request.actor)
     if stored is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}; a new one needs a value")
-    access, own = current_api().access, [stored.get("project") or DEFAULT_PROJECT]
-    warning = {} if access.open else exposure_warning(context.service, access.configured_grants().values(), own)
-    return Reply({**stored, **warning}, 201 if stored["created"] else 200)
+    return Reply(stored, 201 if stored["created"] else 200)
 
 
 def remove_secret(context: Context, request: Request) -> Reply:

@@ -153,8 +153,6 @@ def new(
     who += f" in {', '.join(created['projects'])}" if created.get("projects") else everywhere
     named = "" if created["name"] == name else f" Its full name is {created['name']}."
     print_note(f"A token for {who}{until}.{named} It can't be shown again.")
-    if "warning" in created:
-        print_note(f"Warning: {created['warning']}")
 
 
 @token.command(short_help="Print a link that logs a browser in for 30 days.")

@@ -44,7 +44,6 @@ class PublicToken(TypedDict):
     expired: NotRequired[bool]
     links: NotRequired[list[PublicLink]]
     token: NotRequired[str]
-    warning: NotRequired[str]
 
 
 class WantedRights(TypedDict):

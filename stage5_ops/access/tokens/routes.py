@@ -36,7 +36,7 @@ class NewToken(ApiModel):
     )
 
 
-@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token", "warning"])
+@fields_from(PublicToken, without=["lastUsedAt", "expired", "links", "token"])
 class TokenFields(ApiModel):
     """A token, without its secret."""
 
@@ -45,7 +45,6 @@ class CreatedToken(TokenFields):
     """A new token. `token` is its secret, which can't be shown again."""
 
     token: str
-    warning: str | None = Field(None, description="on which agents an operator can read secrets or become admin")
 
 
 @fields_from(PublicLink)

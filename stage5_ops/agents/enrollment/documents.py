@@ -55,8 +55,6 @@ class EnrolledAgent(TypedDict):
     revokedAt: str | None
     local: bool
     project: NotRequired[Annotated[str, ApiField(default=DEFAULT_PROJECT)]]
-    sharesUser: NotRequired[bool]
-    """Whether it is local, and its tasks run as the user of that server."""
 
 
 class LabelResult(TypedDict):

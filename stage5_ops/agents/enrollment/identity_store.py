@@ -32,8 +32,6 @@ class Identity:
     revoked_at: str = ""
     token: str = ""
     """The id of its join token; '' for the local agent of a server."""
-    shares_user: bool = False
-    """Whether it is a local agent whose tasks run as the server's user."""
 
 
 class Identities:
@@ -77,15 +75,12 @@ class Identities:
         answer, *record = self._call("join", "", agent, *arguments)
         return answer, _identity(record[0]) if record else None
 
-    def enroll_local(
-        self, agent: str, labels: Mapping[str, str], credential_hash: str, *, shares_user: bool = False
-    ) -> Identity:
+    def enroll_local(self, agent: str, labels: Mapping[str, str], credential_hash: str) -> Identity:
         """Enroll a server's own agent without a token, or update its labels. A revoked credential stays revoked.
 
         It replaces an earlier local or direct agent of that name. Raises Rejected if another machine joined with it.
         """
-        arguments = credential_hash, json.dumps(dict(labels)), "1" if shares_user else ""
-        _, *record = self._call("enroll_local", "server", agent, *arguments)
+        _, *record = self._call("enroll_local", "server", agent, credential_hash, json.dumps(dict(labels)))
         if identity := _identity(record[0]) if record else None:
             return identity
         raise Rejected(
@@ -124,6 +119,6 @@ def _identity(record: Any) -> Identity | None:
         stored = json.loads(record)
         labels, revoked_at = dict(json.loads(stored["labels"])), stored.get("revokedAt", "")
         joined = stored["joinedAt"], revoked_at, stored["token"]
-        return Identity(stored["agent"], labels, bool(revoked_at), *joined, bool(stored.get("sharesUser")))
+        return Identity(stored["agent"], labels, bool(revoked_at), *joined)
     except (ValueError, TypeError, KeyError):
         return None

@@ -38,7 +38,7 @@ class RevokedJoinToken(ApiModel):
     token_id: str
 
 
-@fields_from(EnrolledAgent, without=["sharesUser"])
+@fields_from(EnrolledAgent)
 class JoinedAgent(ApiModel):
     """An agent that has joined. `local` is true for the agent of a `dts server`."""
 

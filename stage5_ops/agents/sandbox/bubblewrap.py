@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import filterfalse
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
@@ -25,7 +26,7 @@ from common.executors.spawn import Command, NoSandbox, spawn
 from common.executors.user import TaskUser
 from common.executors.warm.requests import private_file
 from common.features.stage5.attempt_paths import AttemptPaths
-from stage5_ops.agents.sandbox.mounts import Mounts
+from stage5_ops.agents.sandbox.mounts import PRIVATE, Mounts
 from stage5_ops.agents.sandbox.paths import SYSTEM
 from stage5_ops.agents.sandbox.python import Installation, modules_in
 from stage5_ops.agents.users.account import ANSWER_WITHIN
@@ -41,12 +42,14 @@ _PAUSE = 0.05
 _INIT = (
     'exec 2>/dev/null; (exec "$@" 2>&1 </dev/null); code=$? left={pauses}; '
     "while kill -0 -1 && [ $((left -= 1)) -ge 0 ]; do /bin/sleep {pause}; done; "
+    "command -p find {private} -xdev -name '.*' -prune -o -type f -print0 >&0; printf '\\0' >&0; "
     "[ $left -lt 0 ] && for process in /proc/[0-9]*; do "
     r"/bin/cat $process/stat $process/cmdline; printf '\0\n\0' || break; done >&0; exit $code"
 )
 """Runs the task, and lets background processes finish. bwrap would not wait for the end of its own pid 1.
 
-It lists the remaining processes in a pipe. That is its descriptor 0, because dash can't use those above 9.
+It lists the files that are left in /tmp, an empty name, and then the remaining processes in a pipe. That is its
+descriptor 0, because dash can't use those above 9.
 """
 _END_OF_PROCESS = b"\0\n\0"
 _LONGEST_LIST = 65_536
@@ -96,7 +99,9 @@ class Bubblewrap:
                 return machine_failure(error)
             outer = self._outer(command, options.fileno(), status.fileno())
             result = run_process(outer, cancelled, output, process_groups, partial(spawn, stdin=writing))
-            if programs := _killed_programs(reading):
+            files_left, programs = _read_leftovers(reading)
+            result = replace(result, left_files=tuple(filterfalse(mounts.is_shown, files_left)))
+            if programs:
                 result = replace(result, killed_programs=programs)
             began = b'"exit-code"' in os.pread(status.fileno(), 4096, 0)
         if result.reason is Reason.EXIT_CODE and result.exit_code == 1 and not began:
@@ -131,7 +136,8 @@ class Bubblewrap:
         return join_with_nulls(options, len(options))
 
     def _outer(self, command: Command, options: int, status: int) -> Command:
-        init = ["/bin/sh", "-c", _INIT.format(pauses=math.ceil(command.linger / _PAUSE), pause=_PAUSE), "sandbox"]
+        script = _INIT.format(pauses=math.ceil(command.linger / _PAUSE), pause=_PAUSE, private=" ".join(PRIVATE))
+        init = ["/bin/sh", "-c", script, "sandbox"]
         return replace(
             command,
             argv=[*self.program, "--args", str(options), "--json-status-fd", str(status), *init, *command.argv],
@@ -145,14 +151,19 @@ class Bubblewrap:
         )
 
 
-def _killed_programs(pipe: int) -> tuple[str, ...]:
-    """Return the names of the programs that pid 1 has listed before its end."""
+def _read_leftovers(pipe: int) -> tuple[list[str], tuple[str, ...]]:
+    """Return the paths of the files and the names of the programs that pid 1 has listed before its end."""
     try:
-        entries = os.read(pipe, _LONGEST_LIST).split(_END_OF_PROCESS)
+        listed = os.read(pipe, _LONGEST_LIST)
     except BlockingIOError:
-        return ()
+        return [], ()
+    paths, _, processes = (b"\0" + listed).partition(b"\0\0")
+    return [path.decode(errors="replace") for path in paths.split(b"\0") if path], _killed_programs(processes)
+
+
+def _killed_programs(listed: bytes) -> tuple[str, ...]:
     processes = []
-    for entry in entries:
+    for entry in listed.split(_END_OF_PROCESS):
         stat, _, cmdline = entry.partition(b"\n")
         if (process := parse_process(stat, cmdline)) and process.info.pid != 1:
             processes.append(process)

@@ -13,6 +13,15 @@ from functools import cache
 
 PRIVATE = ("/tmp", "/var/tmp")  # noqa: S108
 """Empty directories in memory, which the task can write to."""
+READ_ONLY_HOME = "/read-only-home"
+"""The home of a task that has not asked for a sandbox. Its name explains the errors of the task's programs."""
+_CACHES = (".cache", ".npm", ".m2", ".gradle")
+"""The only writable directories of that home. Tools like pip and npm need them, and nobody misses their files."""
+_HOME = [
+    option
+    for name in _CACHES
+    for option in ("--dir", f"/var/tmp/{name}", "--symlink", f"/var/tmp/{name}", f"{READ_ONLY_HOME}/{name}")  # noqa: S108
+]
 _READ, _WRITE, _HIDE = "--ro-bind", "--bind", ""
 _MOST_LINKS = 40
 
@@ -43,24 +52,34 @@ class Mounts:
         real = os.path.realpath(directory)
         return real in ("/", *PRIVATE) or self._rule_for(real) != _HIDE
 
+    def is_shown(self, path: str) -> bool:
+        """Return whether this path of the sandbox is a file of the machine."""
+        return self._rule_for(path) != _HIDE
+
     def options(self) -> list[str]:
         """Return the options that build the file system."""
         # A task of root needs no capability to change most settings of the kernel.
         options = ["--proc", "/proc", _READ, "/proc/sys", "/proc/sys", "--dev", "/dev", "--dir", "/run"]
         for path in PRIVATE:
             options += ["--tmpfs", path]
+        options += _HOME
+        # What a task wrote to an empty directory in place of a hidden one would vanish.
+        read_only = ["--remount-ro", "/"]
         for path, rule in sorted(self._rules.items()):
             parent = os.path.dirname(path)
             if path == "/" or rule == self._rule_for(parent) or not self._can_enter(parent):
                 continue
             if rule != _HIDE:
                 options += [rule, path, path]
+            elif os.path.isdir(path):
+                options += ["--tmpfs", path]
+                read_only += ["--remount-ro", path]
             else:
-                options += ["--tmpfs", path] if os.path.isdir(path) else [_READ, os.devnull, path]
+                options += [_READ, os.devnull, path]
         for path, target in self._links.items():
             if self._rule_for(path) == _HIDE and path not in PRIVATE:
                 options += ["--symlink", target, path]
-        return [*options, "--remount-ro", "/"]
+        return [*options, *read_only]
 
     def _rule_for(self, path: str) -> str:
         while path and path not in self._rules:

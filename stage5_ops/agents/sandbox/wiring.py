@@ -24,11 +24,13 @@ def support_sandbox(process: AgentProcess, users: AgentUsers) -> None:
         users.sandboxed = SandboxExecutors(users, settings)
         process.supported_task_fields.extend((versions.SANDBOX, versions.GUESTS))
     except NoSandbox as error:
+        # Somebody who has only admin tokens needs no sandbox, so only a choice that can't be met is a warning.
+        is_chosen = policy == SANDBOX and "untrusted" in settings.model_fields_set
         if policy == SANDBOX:
             policy = REFUSE
-            log.warning("no sandbox, so this agent refuses untrusted tasks: %s, then restart the agent", error)
-        else:
-            log.info("this agent accepts no tasks with `sandbox`: %s, then restart the agent", error)
+        refused = "tasks with `sandbox`" if policy == RUN else "untrusted tasks"
+        level = logging.WARNING if is_chosen else logging.INFO
+        log.log(level, "no sandbox, so this agent refuses %s: %s, then restart the agent", refused, error)
     process.lease_fields["untrusted"] = policy
     if policy != RUN:
         process.executors = {type_: TrustCheck(executor, policy) for type_, executor in process.executors.items()}
@@ -47,5 +49,7 @@ class TrustCheck:
                 # The scheduler knows this too, but only the agent decides what runs on its machine.
                 advice = "an admin can submit this one, or store its job or schedule"
                 return failure(Reason.AGENT_ERROR, f"this agent refuses untrusted tasks; {advice}")
-            task = replace(task, spec=task.spec.model_copy(update={"sandbox": True}))
+            if not task.spec.sandbox:
+                spec = task.spec.model_copy(update={"sandbox": True})
+                task = replace(task, spec=spec, trust=replace(task.trust, sandbox_imposed=True))
         return self.executor.run(task, cancelled, output)

@@ -57,6 +57,8 @@ class Plan:
     leftovers: list[str] = field(default_factory=list)
     removed: list[Key] = field(default_factory=list)
     """The stored objects of this source that its files no longer have, whether or not the plan deletes them."""
+    need_admin: list[Definition] = field(default_factory=list)
+    """The definitions that are untrusted afterwards, unless the caller is their admin. Some are unchanged."""
     warnings: list[str] = field(default_factory=list)
     errors: list[FileError] = field(default_factory=list)
     effective: dict[str, Effective] = field(default_factory=dict)
@@ -177,6 +179,8 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
         after, fields = before, []
         plan.warnings.append(f"{definition.name}: {KEPT}")
     stays_trusted = is_trusted and not fields
+    if not stays_trusted:
+        plan.need_admin.append(definition)
     if old and fields and not old.get("typed", True) and isinstance(definition.model, Job):
         plan.warnings += [f"job {definition.id}: {text}" for text in first_change_warnings(definition.model)]
     if old and kind.has_source and old["source"] != mark:

@@ -1,7 +1,7 @@
 """The admission of a job's definition."""
 
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from common.domain.errors import InvalidJob
@@ -43,7 +43,8 @@ def admit_job(store: TaskStore, job_id: str, job: Job | None, way: Way, protecti
     own = [JOBS, APPROVAL] if job.approvals else [JOBS]
     own += features_used((), (), [job])
     around = [part for part in (job.workflow, job.schedule) if part]
-    admit(store, change(way, InvalidJob, list(job.tasks.values()), around, job_id, own))
+    work = change(way, InvalidJob, list(job.tasks.values()), around, job_id, own)
+    admit(store, replace(work, is_stored=lambda: not _changes_stored(JobStore(store).get(job_id), job)))
 
 
 def refuse_job_mistakes(store: TaskStore, job_id: str, job: Job) -> None:

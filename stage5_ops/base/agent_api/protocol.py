@@ -17,7 +17,7 @@ from common.domain.progress import MAX_SECONDS_LEFT
 from common.domain.result import LARGEST_VALUE, Reason
 from common.domain.status import Status
 from common.domain.task_limits import LARGEST_OUTPUT, LONGEST_WARNING, MOST_WARNINGS
-from common.features.stage5.trust import RUN
+from common.features.stage5.trust import REFUSE
 from common.text.decoding import UNSAFE
 from dts_client.checkpoints import LONGEST
 from dts_client.task_rules import LONGEST_RETRY_AFTER
@@ -147,7 +147,7 @@ class AgentInfo(Model):
     host: Annotated[str, *_line(255)] = ""
     pid: Count = 0
     version: Annotated[str, *_line(64)] = ""
-    untrusted: Word = RUN
+    untrusted: Word = REFUSE
     """The server treats a value that it does not know like `refuse`."""
 
 

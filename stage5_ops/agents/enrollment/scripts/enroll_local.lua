@@ -3,9 +3,9 @@
 local Machines = require 'stage5_ops.agents.ownership.scripts.machines'
 local Time = require 'lib.time'
 
--- `credential` is a hash, and `labels` is JSON. `shares_user` is '1' if the agent's tasks run as the server's user.
+-- `credential` is a hash, and `labels` is JSON.
 local joined_agents, credentials, lease, in_flight = KEYS[8], KEYS[9], KEYS[12], KEYS[13]
-local agent, credential, labels, shares_user = unpack(ARGV, 3, 6)
+local agent, credential, labels = unpack(ARGV, 3, 5)
 
 local before = redis.call('HGET', credentials, credential)
 local identity = cjson.decode(before or '{}')
@@ -30,12 +30,10 @@ if identity.agent and identity.agent ~= agent then
   Machines.set_ownership(identity.agent, 'default', {}, {})
 end
 -- A restart changes nothing, so it also works while Redis is full.
-if held_by == credential and not identity.retired and identity.labels == labels
-  and (identity.sharesUser or '') == shares_user then
+if held_by == credential and not identity.retired and identity.labels == labels then
   return { 'OK', before }
 end
-identity = cjson.encode({ agent = agent, labels = labels, joinedAt = identity.joinedAt or Time.stamp, token = '',
-  sharesUser = shares_user })
+identity = cjson.encode({ agent = agent, labels = labels, joinedAt = identity.joinedAt or Time.stamp, token = '' })
 -- A start with changes works too: a full Redis refuses no write of a script that begins with a deletion.
 redis.call('HDEL', credentials, credential)
 redis.call('HSET', credentials, credential, identity)

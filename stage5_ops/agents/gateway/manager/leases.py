@@ -10,6 +10,7 @@ from common.domain.status import Answer
 from common.features.stage5.output_pace import output_every
 from common.features.stage5.trust import REFUSE, RUN, SANDBOX
 from common.features.upgrades.versions import JOINED_AGENTS
+from common.process.release import release_numbers
 from common.store.leases import Leases
 from common.store.pipelining import Pipelined
 from common.store.tasks import TaskStore
@@ -130,6 +131,13 @@ def _lost() -> Refused:
     return Refused("LEASE_LOST", "the lease has expired, or another boot has it; acquire it again with `lease`")
 
 
+def _untrusted_policy(info: protocol.AgentInfo) -> str:
+    """Return what the agent does with untrusted tasks. It gets them without a sandbox only if its owner chose that."""
+    # Agents of 0.25.0 also report `run` if nobody has set DTS_UNTRUSTED.
+    is_old_default = info.untrusted == RUN and () < release_numbers(info.version) < (0, 26)
+    return info.untrusted if info.untrusted in (RUN, SANDBOX) and not is_old_default else REFUSE
+
+
 def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | int | float]:
     """Return the fields that direct agents write, and as `info` what they register."""
     info, labels = request.info, dict(who.labels)
@@ -140,13 +148,12 @@ def _lease_fields(who: Identity, request: protocol.LeaseRequest) -> list[str | i
         "version": info.version,
         "types": ",".join(info.types),
         "fields": ",".join(info.fields),
+        "untrusted": _untrusted_policy(info),
         "labels": json.dumps(labels),
         "info": json.dumps(registered | ({"users": info.users} if info.users else {})),
     }
     if info.users:
         fields["users"] = ",".join(info.users)
-    if info.untrusted != RUN:
-        fields["untrusted"] = SANDBOX if info.untrusted == SANDBOX else REFUSE
     if info.grace is not None:
         fields["grace"] = info.grace
     if request.spooled:

@@ -20,7 +20,7 @@ from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import PREFIX, credential_hash
 
-INFO = {"slots": 2, "types": ["SHELL"]}
+INFO = {"slots": 2, "types": ["SHELL"], "untrusted": "sandbox"}
 
 
 class Rig:

@@ -1,0 +1,115 @@
+"""What the agents would do with work that no admin wrote. The admission refuses work that they all refuse."""
+
+import json
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+from weakref import WeakKeyDictionary
+
+from common.domain.task import TaskSpec
+from common.features.basic_store import BasicStore
+from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.teams.projects import Ownership
+from common.features.stage5.teams.store import read_ownerships, read_project_of
+from common.features.stage5.trust import REFUSE, SANDBOX, untrusted_policy
+from common.text.formatting import json_object
+from common.text.phrases import phrase
+from common.text.timestamps import to_seconds_or_zero
+from common.transports.redis.client import redis_errors
+
+_EXPECTED_FOR = 7 * 86_400
+"""For how many seconds an absent agent is expected back."""
+_FRESH = 1.0
+"""For how many seconds one reading of the agents lets work in."""
+
+
+class AgentPolicies:
+    """The DTS_UNTRUSTED of the agents that are connected or expected back, read once. Raises Unavailable."""
+
+    def __init__(self, store: BasicStore) -> None:
+        self._store = store
+        self.read_at = time.monotonic()
+        with redis_errors():
+            seen = store.redis.hgetall(store.keys.seen_agents)
+        since = time.time() - _EXPECTED_FOR
+        entries = {str(name): json.loads(text) for name, text in seen.items()}
+        self._agents: Mapping[str, Mapping[str, Any]] = {
+            name: entry
+            for name, entry in entries.items()
+            if not entry.get("revoked") and to_seconds_or_zero(entry.get("at")) > since
+        }
+        self._ownerships = read_ownerships(store.redis, store.keys)
+
+    def all_refuse(self, tasks: Iterable[TaskSpec], project: str) -> bool:
+        """Return whether one of these untrusted tasks fits only agents that refuse it, and one of them is connected."""
+        for task in _one_of_each_kind(tasks):
+            if any(policy != REFUSE for _, policy in self._fitting(task, project)):
+                continue
+            # An agent that is away may be restarting with another value.
+            leases = [self._store.keys.agent(name) for name, _ in self._fitting(task, project)]
+            with redis_errors():
+                if leases and self._store.redis.exists(*leases):
+                    return True
+        return False
+
+    def impose_sandbox(self, tasks: Iterable[TaskSpec], project: str) -> bool:
+        """Return whether one of these untrusted tasks can get a sandbox that it has not asked for."""
+        # A call of a URL works in the same way there.
+        unaware = _one_of_each_kind(task for task in tasks if not (task.sandbox or task.http))
+        return any(policy == SANDBOX for task in unaware for _, policy in self._fitting(task, project))
+
+    def _fitting(self, task: TaskSpec, project: str) -> Iterator[tuple[str, str]]:
+        """Yield the name and the policy of each agent of the project that has the task's type and labels."""
+        # Only the parameters of a run decide a label with a placeholder.
+        wanted = {(name, value) for name, value in task.labels.items() if "$" not in value}
+        for name, entry in self._agents.items():
+            labels = {**json_object(entry.get("labels") or "{}"), AGENT_LABEL: name}
+            serves = self._ownerships.get(name, Ownership()).serves(project)
+            if serves and task.type in entry.get("types", task.type).split(",") and wanted <= labels.items():
+                yield name, untrusted_policy(entry)
+
+
+_last_read: WeakKeyDictionary[BasicStore, AgentPolicies] = WeakKeyDictionary()
+
+
+def why_no_agent_accepts(store: BasicStore, tasks: Iterable[TaskSpec], project: str) -> str:
+    """Return why these untrusted tasks would wait for ever, or ''. Raises Unavailable."""
+    tasks = _one_of_each_kind(tasks)
+    last = _last_read.get(store)
+    if last and time.monotonic() - last.read_at < _FRESH and not last.all_refuse(tasks, project):
+        return ""
+    policies = _last_read[store] = AgentPolicies(store)
+    if not policies.all_refuse(tasks, project):
+        return ""
+    english = "no agent can run this: a command that no admin wrote needs a sandbox, and no agent offers one. {}"
+    return phrase("untrusted.refused", english, ways_out())
+
+
+def ways_out() -> str:
+    """Return what to do about untrusted work that all agents refuse."""
+    english = (
+        "Let an admin submit or store it. Or restart an agent with `--untrusted sandbox`, which needs bubblewrap, "
+        "or with `--untrusted run`, which gives operators its whole machine; see `dts docs sandbox`"
+    )
+    return phrase("untrusted.ways-out", english)
+
+
+def sandbox_warnings(store: BasicStore, name: str, tasks: Iterable[TaskSpec]) -> list[str]:
+    """Return the warning for the job or schedule with this id, if no admin stores it. Raises Unavailable."""
+    project = read_project_of(store.redis, store.keys, name)
+    return [sandbox_warning()] if AgentPolicies(store).impose_sandbox(tasks, project) else []
+
+
+def sandbox_warning() -> str:
+    """Return what the author of a job or schedule must know if `impose_sandbox` holds."""
+    english = (
+        "it will run in a sandbox, because no admin stored it. It can't change the machine's files there, and doesn't "
+        "see home directories, /srv or /var. If it needs them, let an admin store it; otherwise set `sandbox: true`"
+    )
+    return phrase("untrusted.sandbox", english)
+
+
+def _one_of_each_kind(tasks: Iterable[TaskSpec]) -> list[TaskSpec]:
+    # A step that names a job has no command: it runs with the trust of that job.
+    commands = (task for task in tasks if task.content or task.http)
+    return list({(task.type, *task.labels.items()): task for task in commands}.values())
