@@ -239,7 +239,7 @@ def test_a_new_agent_wakes_a_quiet_leader_and_a_renewal_does_not(leader: JoinedL
 
 def test_the_scheduler_knows_which_kinds_of_tasks_a_joined_agent_must_not_get(leader: JoinedLeader) -> None:
     # An agent of 0.5.0 does not list `withheld`, but the server withholds results for it.
-    for agent, more in {"old": {}, "refusing": {"untrusted": "refuse"}}.items():
+    for agent, more in {"old": {"untrusted": "run"}, "refusing": {"untrusted": "refuse"}}.items():
         lease = {"joined": "1", "fields": "content", "info": '{"slots": 1, "types": ["SHELL"]}', **more}
         assert leader.leases.take(agent, "b", LEASE, lease)
         assert leader.presence.renew(agent, "b", LEASE)

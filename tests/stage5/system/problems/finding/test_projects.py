@@ -33,7 +33,7 @@ def teams(system: Watched) -> None:
     """Billing owns the machine nas."""
     add_projects(system.store, "billing", "shop")
     fields = ",".join({*fields_lacking({}), GUESTS})
-    system.boot("b", "nas", host="nas.lan", labels='{"has": "tape"}', fields=fields, joined="1")
+    system.boot("b", "nas", host="nas.lan", labels='{"has": "tape"}', fields=fields, joined="1", untrusted="run")
     lend(system)
 
 
