@@ -1,4 +1,4 @@
-"""A job from before the rule about hosts sends its secret only to hosts that an admin has written."""
+"""A job from before the rule about hosts sends its secret only to its default host."""
 
 from typing import Any
 from unittest.mock import patch
@@ -17,13 +17,13 @@ pytestmark = pytest.mark.long
 
 CALL = {"http": {"url": "https://$PARAM_HOST/settle", "headers": {"Authorization": "$KEY"}}, "secrets": {"KEY": "key"}}
 REFUSED = "the parameter host chooses who gets the secret key"
-OURS, THEIRS = "us.billing.example", "ann.example"
+OURS, THEIRS = "eu.billing.example", "ann.example"
 
 
 def store(office: Office, job: str = "ship", **fields: Any) -> None:
     with by_older_release():
         work = {} if "workflow" in fields else {"task": CALL}
-        office.put("root", f"jobs/{job}", params={"host": {"default": "eu.billing.example"}}, **work, **fields)
+        office.put("root", f"jobs/{job}", params={"host": {"default": OURS}}, **work, **fields)
 
 
 def settle(office: Office) -> list[str]:
@@ -41,10 +41,10 @@ def test_a_starter_can_use_the_default_but_no_other_host(office: Office) -> None
     store(office)
     assert REFUSED in office.refused("ann", "POST", "jobs/ship/runs", params={"host": THEIRS})
     assert office.given(office.start("ship")).secrets == KEY
-    assert office.given(office.start("ship", host="eu.billing.example")).secrets == KEY
+    assert office.given(office.start("ship", host=OURS)).secrets == KEY
 
 
-def test_a_schedule_may_choose_the_host_only_if_an_admin_has_written_it(office: Office) -> None:
+def test_a_schedule_cannot_choose_the_host(office: Office) -> None:
     store(office)
     office.put("root", "schedules/ours", job="ship", params={"host": OURS}, **HOURLY)
     office.put("ann", "schedules/theirs", job="ship", params={"host": THEIRS}, **HOURLY)
@@ -67,7 +67,7 @@ def test_a_webhook_cannot_choose_the_host(office: Office) -> None:
     assert office.get("jobs/ship/runs")["runs"] == []
 
 
-def test_a_step_gets_only_the_hosts_that_an_admin_has_written(office: Office) -> None:
+def test_a_step_gets_only_the_default_host(office: Office) -> None:
     store(office)
     step = {"job": "ship", "params": {"host": {"from": "to"}}}
     office.put("root", "jobs/outer", params={"to": {"default": OURS}}, workflow={"tasks": {"a": step}})
@@ -78,11 +78,11 @@ def test_a_step_gets_only_the_hosts_that_an_admin_has_written(office: Office) ->
     assert office.given(f"{office.start('outer')}.a").secrets == KEY
 
 
-@pytest.mark.parametrize(("who", "gets"), [("root", True), ("ann", False)])
-def test_the_item_of_a_step_is_checked_when_it_starts(office: Office, who: str, gets: bool) -> None:
+@pytest.mark.parametrize(("host", "gets"), [(OURS, True), (THEIRS, False)])
+def test_the_item_of_a_step_is_checked_when_it_starts(office: Office, host: str, gets: bool) -> None:
     store(office)
-    step = {"job": "ship", "forEach": [OURS], "params": {"host": {"from": "item"}}}
-    office.put(who, "jobs/outer", workflow={"tasks": {"a": step}})
+    step = {"job": "ship", "forEach": [host], "params": {"host": {"from": "item"}}}
+    office.put("ann", "jobs/outer", workflow={"tasks": {"a": step}})
     office.start("outer")
     (item,) = settle(office)
     assert bool(office.runs(item)) == gets
@@ -98,7 +98,7 @@ def test_a_workflow_of_calls_is_checked_also_as_a_child_run(office: Office) -> N
 
 
 @pytest.mark.parametrize("host", [OURS, THEIRS])
-def test_a_follower_gets_only_the_hosts_that_an_admin_has_written(office: Office, host: str) -> None:
+def test_a_follower_gets_only_the_default_host(office: Office, host: str) -> None:
     office.put("root", "jobs/build", params={"to": {"default": OURS}}, task=PLAIN)
     store(office, after={"job": "build", "params": {"host": {"from": "to"}}})
     office.given(office.start("build", to=host))
