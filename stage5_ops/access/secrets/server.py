@@ -4,11 +4,12 @@ It has no fingerprint in the store, unlike the server's other keys: it changes w
 stop them.
 """
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from common.domain.errors import BadSetting
 from common.store.tasks import TaskStore
-from stage5_ops.access.secrets.key_file import add_keys, new_key, read_keys
+from stage5_ops.access.secrets.key_file import Key, add_keys, new_key, read_keys
 from stage5_ops.access.secrets.store import KeyIds, SecretStore
 
 
@@ -34,7 +35,13 @@ def ensure_key_file(path: Path, store: TaskStore, *, alone: bool) -> None:
 def secrets_without_key(store: TaskStore, path: Path | None) -> list[str]:
     """Return the names of the secrets whose keys are not in this file, as after a restore. Raises Unavailable."""
     try:
-        ids = {key.id for key in read_keys(path)} if path else set()
+        keys = read_keys(path) if path else []
     except BadSetting:
-        ids = set()
+        keys = []
+    return unreadable_secrets(store, keys)
+
+
+def unreadable_secrets(store: TaskStore, keys: Sequence[Key]) -> list[str]:
+    """Return the names of the secrets that none of these keys decrypts. Raises Unavailable."""
+    ids = {key.id for key in keys}
     return [secret.name for secret in SecretStore(store).all() if secret.record.key not in ids]

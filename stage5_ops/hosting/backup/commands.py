@@ -1,6 +1,7 @@
 """`dts backup`, `dts restore` and `dts server resume`."""
 
-from collections.abc import Iterator
+import os
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -25,7 +26,11 @@ file_argument = click.argument("file", type=click.Path(path_type=Path, readable=
 @click.command(short_help="Write a backup of a running system.")
 @file_argument
 @data_option
-@click.option("--with-keys", is_flag=True, help="Include the secret keys of the data directory.")
+@click.option(
+    "--with-keys/--without-keys",
+    default=True,
+    help="Whether to include the secret keys, which a restore needs to read secrets.  [default: with]",
+)
 @click.option("--without-archive", is_flag=True, help="Leave the archive out, because you back it up by other means.")
 @click.option("--allow-missing", is_flag=True, help="Exit with 0 even if the archive has lost output or files.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
@@ -51,33 +56,34 @@ def backup(
     \b
     Examples:
       dts backup dts-$(date +%F).backup
-      dts backup dts.backup --data /srv/dts --with-keys --force
+      dts backup dts.backup --data /srv/dts --force
 
     The command backs up the first of these that applies: the data directory in --data, the Redis in DTS_REDIS_URL, the
     Redis of `dts up`, or the default data directory. It includes the archive of finished tasks, from the data directory
     or from DTS_ARCHIVE_URL and DTS_ARCHIVE_FILES.
 
-    FILE contains the commands, environment variables, output and files of tasks, so it is created readable only by you.
+    FILE contains the commands, environment variables, output and files of tasks, and the secret keys from the data
+    directory and from DTS_SECRET_KEYS. Whoever has it can read your secrets, so it is created readable only by you.
 
     A backup needs as much free memory as Redis uses, and disk space for a snapshot next to FILE. If the command is
     killed, delete the hidden .partial file that it leaves there. With an external Redis, the Redis user should have the
     permissions +sync and +replconf.
 
     \b
-    Exit codes: 0 written · 1 written, but files are missing · 2 not written · 4 FILE exists · 5 no server
+    Exit codes: 0 written · 1 written, but files or keys are missing · 2 not written · 4 FILE exists · 5 no server
     """
-    from stage5_ops.access.secrets.store import SecretStore
+    from stage5_ops.access.secrets.server import unreadable_secrets
     from stage5_ops.base.kept_untrusted import read_untrusted
     from stage5_ops.hosting.backup.archive.choice import archive_to_save
     from stage5_ops.hosting.backup.reports import saved_report
     from stage5_ops.hosting.backup.saving import save
-    from stage5_ops.hosting.backup.secret_keys import read_secret_keys
+    from stage5_ops.hosting.backup.secret_keys import keys_of_secrets, keys_to_save
 
     _refuse_dash(file)
     with _exit_codes(), open_target(ctx, data, redis_url) as target, waiting("connecting …") as progress:
-        if with_keys and not target.directory:
-            raise click.UsageError("--with-keys needs --data DIR, because the keys are in the server's data directory.")
-        secret_keys = read_secret_keys(target.directory) if with_keys and target.directory else {}
+        secret_keys = keys_to_save(target.directory, target.settings.secret_keys) if with_keys else {}
+        if secret_keys:
+            _refuse_artifact(file)
         untrusted = read_untrusted(target.directory.path) if target.directory else None
         with archive_to_save(target, without=without_archive) as archived:
             saved = save(
@@ -89,8 +95,10 @@ def backup(
                 archived=archived,
                 untrusted=untrusted,
             )
-        secrets = len(SecretStore(target.store).all())
-    _print(saved_report(file, target, saved, list(secret_keys), secrets), as_json=as_json)
+        locked = unreadable_secrets(target.store, keys_of_secrets(secret_keys))
+    _print(saved_report(file, target, saved, list(secret_keys), locked), as_json=as_json)
+    if locked and with_keys:
+        raise CommandError(_lacks_keys(file, locked))
     if saved.manifest.archive and saved.manifest.archive.missing and not allow_missing:
         raise CommandError(
             f"{file} can be restored, but lacks output or files of tasks. Put them back into the archive; if you "
@@ -280,6 +288,24 @@ def _refuse_earlier_format(target: "Target") -> None:
         raise Refused(
             f"an earlier release has restored {target.name}, and it is not migrated yet. Start the server of this "
             "release, which migrates it and keeps the hold, and then run this command again"
+        )
+
+
+def _lacks_keys(file: Path, locked: Sequence[str]) -> str:
+    names = ", ".join(locked[:5]) + (", …" if locked[5:] else "")
+    return (
+        f"{file} can be restored, but lacks the key of these secrets: {names}. Give the server's data directory with "
+        "--data, or set DTS_SECRET_KEYS to a key file that has it. If that key is lost, set each secret again with "
+        "`dts secret set NAME`. If you keep a copy of the key file yourself, add --without-keys"
+    )
+
+
+def _refuse_artifact(file: Path) -> None:
+    artifacts = os.environ.get("TASK_ARTIFACTS")
+    if artifacts and file.parent.resolve().is_relative_to(Path(artifacts).resolve()):
+        raise click.UsageError(
+            f"{file} is in $TASK_ARTIFACTS, so every viewer could download the secret keys. "
+            "Name a file outside of that directory, or add --without-keys."
         )
 
 

@@ -13,7 +13,7 @@ from stage5_ops.base.data_directory import SECRET_KEYS
 from stage5_ops.base.image import in_image, on_host
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.base.target import Target
-from stage5_ops.hosting.backup.file import KEYS, ArchiveContents, Manifest
+from stage5_ops.hosting.backup.file import ArchiveContents, Manifest
 from stage5_ops.hosting.backup.restoring import Restored
 from stage5_ops.hosting.backup.saving import Saved
 
@@ -32,21 +32,22 @@ class Report:
     notes: Sequence[str] = ()
 
 
-def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence[str], secrets: int = 0) -> Report:
-    """Describe what a new backup contains, and what it lacks. The store has so many `secrets`."""
+def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence[str], locked: Sequence[str]) -> Report:
+    """Describe what a new backup contains, and what it lacks. It has no key for the `locked` secrets."""
     size = file.stat().st_size
     lines = [f"Backed up {target.name} to {file} ({size:,} bytes): {_contents(saved.manifest)}."]
     lines += _archive_lines(saved.manifest)
     if secret_keys:
-        lines.append(f"It contains the {SECRETS}. Keep it as safe as the server itself.")
+        kinds = SECRETS if target.directory else "keys that encrypt secrets, from DTS_SECRET_KEYS"
+        lines.append(f"It contains the {kinds}. Keep it as safe as the server itself.")
     elif target.directory:
-        lines.append(f"The {SECRETS} are left out; --with-keys includes them.")
+        lines.append(f"The {SECRETS} are left out.")
         lines.append("After a restore without them, agents that trust the server's own CA must join again.")
     else:
         lines.append("Settings and secret keys are not in Redis, so they are left out. Keep a copy of them, too.")
-    if secrets and KEYS + SECRET_KEYS not in secret_keys:
+    if locked:
         lines.append(
-            f"It has {plural(secrets, 'secret')}, encrypted. Without a copy of their key file, you have to set the "
+            f"It has {plural(len(locked), 'secret')}, encrypted. Without a copy of their key file, you have to set the "
             "values again after a restore."
         )
     if saved.paused:
@@ -55,6 +56,7 @@ def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence
         lines.append(f"Left out: {plural(saved.foreign, 'key')} of other programs, namespaces or missing plug-ins.")
     notes = [f"Warning: this worked only because nothing changed meanwhile: {saved.no_snapshot}."]
     more = {"file": str(file), "bytes": size, "source": target.name, "foreignKeys": saved.foreign}
+    more["secretsWithoutKey"] = list(locked)
     document = _document(saved.manifest, secret_keys) | more | {"snapshot": not saved.no_snapshot}
     return Report(document, lines, notes=notes if saved.no_snapshot else ())
 
@@ -84,7 +86,7 @@ def restored_report(
             "Stop each agent, and run the printed command on its machine. They keep their names and labels."
         )
     elif secret_keys and not target.directory:
-        lines.append("Its secret keys were not restored: they belong in a data directory. See `dts docs backup`.")
+        lines.append("Its secret keys were not restored, because they don't belong in Redis: `dts docs backup#restore`")
     if manifest.untrusted:
         kept = "The new directory keeps that" if target.directory else "Start each new server with that option, too"
         lines.append(f"The server ran with `--untrusted {manifest.untrusted}`. {kept}.")

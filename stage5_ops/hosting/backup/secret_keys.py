@@ -1,14 +1,40 @@
-"""The secret keys of a data directory, like the key of its CA and the RPC secret, in a backup."""
+"""The secret keys in a backup: the key of the CA, the RPC secret, and the keys that encrypt secrets."""
 
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 
-from stage5_ops.base.data_directory import DataDirectory
+from common.domain.errors import BadSetting
+from stage5_ops.access.secrets.key_file import HEADER, Key, parse_keys, read_keys
+from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
 from stage5_ops.base.files import PARTIAL, write_private
 from stage5_ops.hosting.backup.errors import TargetInUse
 from stage5_ops.hosting.backup.file import KEYS
 
 
-def read_secret_keys(directory: DataDirectory) -> dict[str, bytes]:
+def keys_to_save(directory: DataDirectory | None, key_file: Path | None) -> dict[str, bytes]:
+    """Return the keys for a backup: those of the directory, and those in the `key_file` of DTS_SECRET_KEYS.
+
+    A `key_file` that can't be read adds nothing, so check the result with `keys_of_secrets`. Raises OSError.
+    """
+    files = _read_secret_keys(directory) if directory else {}
+    own = keys_of_secrets(files)
+    with suppress(BadSetting):
+        merged = sorted({*own, *(read_keys(key_file) if key_file else ())})
+        if merged != own:
+            files[KEYS + SECRET_KEYS] = "".join([HEADER, *(key.line() for key in merged)]).encode()
+    return files
+
+
+def keys_of_secrets(files: Mapping[str, bytes]) -> list[Key]:
+    """Return the keys in these files of a backup that decrypt secrets. A damaged key file has none."""
+    try:
+        return parse_keys(files.get(KEYS + SECRET_KEYS, b""), SECRET_KEYS)
+    except BadSetting:
+        return []
+
+
+def _read_secret_keys(directory: DataDirectory) -> dict[str, bytes]:
     """Return the files by their names in a backup. Raises OSError."""
     files = sorted(file for file in directory.keys.rglob("*") if file.is_file() and file.suffix != PARTIAL)
     return {KEYS + file.relative_to(directory.keys).as_posix(): file.read_bytes() for file in files}
@@ -16,7 +42,7 @@ def read_secret_keys(directory: DataDirectory) -> dict[str, bytes]:
 
 def check_secret_keys(directory: DataDirectory, files: Mapping[str, bytes]) -> None:
     """Raise TargetInUse if the directory has other keys than these."""
-    if files and not read_secret_keys(directory).items() <= files.items():
+    if files and not _read_secret_keys(directory).items() <= files.items():
         raise TargetInUse(
             f"{directory.keys} has other keys than the backup. Nothing was changed. Restore into a new directory"
         )

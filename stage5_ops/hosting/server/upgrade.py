@@ -31,14 +31,14 @@ def _migrate(directory: DataDirectory, settings: Settings) -> None:
     from stage5_ops.migrations.first_start import migrate
 
     # The API of an older server runs beside a task-manager, which the store shows. So no registry is needed.
-    migrate(settings, None, partial(_save_backup, directory))
+    migrate(settings, None, partial(_save_backup, directory, settings))
 
 
-def _save_backup(directory: DataDirectory, store: TaskStore) -> None:
+def _save_backup(directory: DataDirectory, settings: Settings, store: TaskStore) -> None:
     """Save the store and the keys. The archive is left out, because it can be large, and no migration changes it."""
     from stage5_ops.hosting.backup.errors import BackupError
     from stage5_ops.hosting.backup.saving import save
-    from stage5_ops.hosting.backup.secret_keys import read_secret_keys
+    from stage5_ops.hosting.backup.secret_keys import keys_to_save
     from stage5_ops.migrations.first_start import ProgressLog
 
     file = directory.path / f"before-{release()}.backup"
@@ -50,7 +50,7 @@ def _save_backup(directory: DataDirectory, store: TaskStore) -> None:
             store,
             file,
             lambda line: log_progress(f"saving a backup, {line}"),
-            secret_keys=read_secret_keys(directory),
+            secret_keys=keys_to_save(directory, settings.secret_keys),
             replace=True,
             untrusted=read_untrusted(directory.path),
         )

@@ -126,7 +126,7 @@ def test_the_value_reaches_tasks_on_both_kinds_of_agent_and_nothing_else(
         until(lambda: b"joined" in (got := collector.got.SerializeToString()) and b"direct" in got, within=60)
         places |= shown(url, token) | {"traces": collector.got.SerializeToString(), "Kafka": b"".join(topics(cluster))}
         known = {name: cluster.environment[name] for name in ("DTS_REDIS_URL", "DTS_NAMESPACE")}
-        run_dts(["backup", tmp_path / "backup"], known, tmp_path).check_returncode()
+        run_dts(["backup", tmp_path / "backup", "--without-keys"], known, tmp_path).check_returncode()
         with zipfile.ZipFile(tmp_path / "backup") as backup:
             places["backup"] = b"".join(map(backup.read, backup.namelist()))
         redis.save()

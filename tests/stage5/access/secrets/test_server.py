@@ -102,7 +102,7 @@ def test_a_restore_without_keys_names_the_secrets_and_they_can_be_set_again(site
     backup = f"backup {tmp_path}/backup --force --data {site.server.data}"
     assert "again after a restore" not in dts(site, f"{backup} --with-keys")
     assert not json.loads(dts(site, f"restore {tmp_path}/backup --data {tmp_path}/whole --json"))["secretsWithoutKey"]
-    assert "you have to set the values again after a restore" in dts(site, backup)
+    assert "you have to set the values again after a restore" in dts(site, f"{backup} --without-keys")
     assert "lost" in dts(site, f"restore {tmp_path}/backup --data {tmp_path}/new").partition("need their key file")[2]
     # Like a directory of 0.3.0, it has data and no key file.
     with (

@@ -67,7 +67,7 @@ def test_a_push_through_the_proxy_runs_the_example_once_and_leaks_no_secret(tmp_
 
         outcomes = [one["outcome"] for one in client.hook_deliveries("build")["deliveries"]]
         assert outcomes == ["refused", "started", "started", "ping"]
-        server.succeeds("backup", tmp_path / "backup", "--with-keys", "--data", server.data)
+        server.succeeds("backup", tmp_path / "backup", "--data", server.data)
         server.succeeds("restore", tmp_path / "backup", "--data", tmp_path / "restored")
         assert server.stop() == 0
     value = (work / "hook-secret.txt").read_text().strip()

@@ -220,21 +220,20 @@ def test_wrong_usage_names_the_way_out(source: RedisProcess, file: Path) -> None
     assert "Name a new file" in dts("backup", file.parent, *there, "--force", code=2)
     assert "No such file or directory. Choose another path" in dts("backup", file / "below", *there, code=2)
     assert "name a file" in dts("backup", "-", *there, code=2)
-    assert "--with-keys needs --data" in dts("backup", file, *there, "--with-keys", code=2)
     assert list(file.parent.iterdir()) == []
 
 
-def test_secret_keys_are_left_out_unless_asked_for(file: Path, tmp_path: Path) -> None:
+def test_secret_keys_are_left_out_only_if_asked_for(file: Path, tmp_path: Path) -> None:
     old, new = DataDirectory(tmp_path / "old"), DataDirectory(tmp_path / "new")
     old.create()
     old.keys.mkdir()
     (old.keys / "rpc-secret").write_text("s3cret")
-    printed = dts("backup", file, "--data", old.path)
-    assert "are left out; --with-keys includes them" in printed
+    printed = dts("backup", file, "--data", old.path, "--without-keys")
+    assert "are left out" in printed
     assert "must join again" in printed
     with zipfile.ZipFile(file) as archive:
         assert archive.namelist() == ["store.jsonl", "manifest.json"]
-    assert "contains the secret keys" in dts("backup", file, "--data", old.path, "--with-keys", "--force")
+    assert "contains the secret keys" in dts("backup", file, "--data", old.path, "--force")
     dts("restore", file, "--data", new.path)
     secret = new.keys / "rpc-secret"
     assert (secret.read_text(), secret.stat().st_mode & 0o777) == ("s3cret", 0o600)

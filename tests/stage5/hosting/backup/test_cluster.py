@@ -42,7 +42,7 @@ def test_a_backup_on_a_replica_becomes_a_single_server_and_then_a_new_cluster(tm
             # Sentinels ask for the replicas every 10 s, so they see the connection of the backup.
             store.redis.config_set("repl-diskless-sync-delay", 12)
         replica.env = without_archive(replica.env)
-        replica.succeeds("backup", file, "--data", replica.data, "--with-keys")
+        replica.succeeds("backup", file, "--data", replica.data)
         with replica.directory.store() as settings:
             until(lambda: not read_losses(parse_sentinel_url(settings.redis_url)).replicas, within=30)
     with ExitStack() as stack:

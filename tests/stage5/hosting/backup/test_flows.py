@@ -44,7 +44,7 @@ def test_a_restored_run_goes_on_and_repeats_nothing(file: Path, tmp_path: Path) 
         old.succeeds("run", "load")
         with old.client() as client:
             until(lambda: list(client.approvals()), within=60)
-        old.succeeds("backup", file, "--data", old.data, "--with-keys")
+        old.succeeds("backup", file, "--data", old.data)
         old.kill()
 
         new.succeeds("restore", file, "--data", new.data)

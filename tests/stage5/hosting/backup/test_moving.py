@@ -70,7 +70,7 @@ def test_history_files_jobs_secrets_and_agents_move_with_a_backup_under_load(
             try:
                 until(lambda: confirmed and old.server.is_stub(confirmed[0]), within=60)
                 earlier = list(confirmed)
-                old.server.succeeds("backup", file, "--data", old.server.data, "--with-keys")
+                old.server.succeeds("backup", file, "--data", old.server.data)
             finally:
                 stop.set()
             loading.result()
