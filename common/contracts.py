@@ -169,6 +169,8 @@ class Candidate:
     """The projects of stage 5 that may use it."""
     takes_guests: bool = False
     """Whether it can keep the tasks of other projects apart from those of its owner."""
+    only_subtasks: bool = False
+    """Whether it is stopping, and takes only tasks that other tasks have submitted (stage 5)."""
 
     @property
     def room(self) -> int:

@@ -21,7 +21,7 @@ from common.features.stage5.outdated_agents import why_outdated
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
-from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, USES_PROGRESS, Trust, callers_trust, gives
+from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, SUBTASK, USES_PROGRESS, Trust, callers_trust, gives
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ FIELDS_WITH_LIMIT_NAMES = ("limits", "rates")
 GATED = ("secrets", "secretFiles", "submits", ORIGIN)
 """A task with one of these fields must pass `secret_gate` when it starts."""
 BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
-BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, USES_PROGRESS, "project")
+BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, SUBTASK, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""
 
 

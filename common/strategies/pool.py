@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from common.contracts import Candidate
 from common.domain.task import Task
 from common.features.stage5.teams.projects import Ownership, OwnMachine, guest_limit
-from common.features.stage5.trust import ROLLOUT
+from common.features.stage5.trust import ROLLOUT, SUBTASK
 from common.features.upgrades.agents import fields_used
 from common.features.upgrades.versions import SANDBOX, SUBMITS
 
@@ -119,18 +119,19 @@ class AgentPool:
     def update(self, live: Iterable[Candidate]) -> None:
         """Replace the set of live agents. An agent that has not restarted keeps its Candidate object."""
         members: dict[str, Candidate] = {}
-        labels_or_owner_changed = False
+        fit_changed = False
         for live_agent in sorted(live, key=_agent_id):
             previous = self._members.get(live_agent.agent)
             # An equal boot id means that the agent has not restarted.
             kept_agent = previous if previous and previous.boot == live_agent.boot else live_agent
             members[live_agent.agent] = kept_agent
-            if kept_agent.labels != live_agent.labels or kept_agent.ownership != live_agent.ownership:
+            if _changeable(kept_agent) != _changeable(live_agent):
                 kept_agent.labels = live_agent.labels
                 kept_agent.ownership = live_agent.ownership
+                kept_agent.only_subtasks = live_agent.only_subtasks
                 self._views.clear()
-                labels_or_owner_changed = True
-        if labels_or_owner_changed or list(members.values()) != list(self._members.values()):
+                fit_changed = True
+        if fit_changed or list(members.values()) != list(self._members.values()):
             self._members = members
             self.version += 1
             self._rebuild_indexes()
@@ -334,6 +335,8 @@ def fits(candidate: Candidate, requirements: Requirements) -> bool:
     type_, labels, features, user, project = requirements
     if user and user not in candidate.users:
         return False
+    if candidate.only_subtasks and SUBTASK not in features:
+        return False
     if not _can_run(candidate, type_, labels, features):
         return False
     # An agent of another project can only be borrowed, for which further rules apply.
@@ -390,6 +393,11 @@ def requirements_of(task: Task) -> Requirements:
     # of task that an agent may refuse, such as "untrusted".
     needed_features = fields_used(spec) | task.trust.kinds
     return spec.type, tuple(spec.labels.items()), needed_features, spec.user, task.project
+
+
+def _changeable(candidate: Candidate) -> tuple[object, ...]:
+    """Return what decides which tasks fit an agent, and can change without a restart."""
+    return candidate.labels, candidate.ownership, candidate.only_subtasks
 
 
 def _agent_id(candidate: Candidate) -> str:

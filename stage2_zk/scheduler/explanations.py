@@ -169,6 +169,8 @@ def rejection_reason(task: Task, agent: Candidate) -> tuple[str, str]:
         refusal = _why_no_guest(agent, task)
         if refusal:
             return refusal
+    if agent.only_subtasks and not task.trust.is_subtask:
+        return phrase("agents.stopping", "are stopping"), phrase("agent.stopping", "is stopping")
     return _why_unsupported(agent, task) or _why_no_capacity(agent, task.project)
 
 

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from common.clock import Clock
 from common.contracts import Candidate, Closing, Info, Registry
+from common.domain.messages import ONLY_SUBTASKS
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.trust import kinds_refused
@@ -130,6 +131,9 @@ class LiveAgents(Service):
             return None
         agent.ownership = record.ownership or agent.ownership
         self._set_capabilities(agent, lease)
+        if lease.get("unready") == ONLY_SUBTASKS:
+            agent.only_subtasks = True
+            return agent
         # Both fields hold a reason, or ''. `unready` is why the agent can't start tasks, and `shut` why it gets none.
         agent.unready = lease.get("unready", "")
         agent.shut = UNREADY if agent.unready else ""

@@ -15,7 +15,7 @@ USER = 10001
 SERVER_NAME = "dts-server"
 """The name of a server whose container has no host name of its own. compose.server.yaml uses it, too."""
 RUN_AGENT = (
-    "docker run -d --restart unless-stopped --stop-timeout 120 -e DTS_SLOTS=4 -v dts-agent:/var/lib/dts dts:local"
+    "docker run -d --restart unless-stopped --stop-timeout 86400 -e DTS_SLOTS=4 -v dts-agent:/var/lib/dts dts:local"
 )
 """Runs the command that follows it in a new container, with a volume for an agent."""
 

@@ -8,7 +8,7 @@ from common.features.queries.overview import Agent
 from common.text.phrases import id_of
 from common.text.timestamps import to_seconds_or_none
 from common.transports.redis.errors import is_disk_full
-from stage5_ops.base.agent_api.protocol import STOPPING
+from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.base.overview import FullOverview, LateDocument
 from stage5_ops.base.problems import ProblemDocument, ProblemKind
 from stage5_ops.base.scheduled_ids import without_times
@@ -70,8 +70,8 @@ def _alarm(problem: ProblemDocument) -> Alarm:
 
 
 def is_stopping(agent: Agent) -> bool:
-    """Return whether a joined agent was asked to stop, and only finishes its tasks."""
-    return agent.get("unready") == STOPPING
+    """Return whether an agent was asked to stop, and only finishes its tasks."""
+    return agent.get("unready") in WHILE_STOPPING
 
 
 def is_lost(agent: Agent, now: float) -> bool:

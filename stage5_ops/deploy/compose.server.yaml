@@ -34,8 +34,9 @@ services:
     volumes: ["data:/var/lib/dts"]
     restart: unless-stopped
     init: true
-    # Longer than DTS_DRAIN and DTS_GRACE together, so that running tasks can end.
-    stop_grace_period: 120s
+    # A stop waits for running tasks. Compose needs a limit, after which it kills them.
+    # To end them earlier: docker compose kill -s TERM server
+    stop_grace_period: 86400s
     read_only: true
     # Docker's default is noexec, with which a task can't run a program that it has put there.
     tmpfs: ["/tmp:exec"]

@@ -304,20 +304,20 @@ services:
     environment: {<<: *settings, DTS_AGENT: agent-1, DTS_SLOTS: 4, DTS_METRICS_ADVERTISE: "agent-1:9464"}
     # Stores results until they are reported.
     volumes: [agent-1:/var/lib/dts]
-    # Longer than DTS_DRAIN.
-    stop_grace_period: 90s
+    # A stop waits for running tasks. Compose needs a limit, after which it kills them.
+    stop_grace_period: 86400s
   agent-2:
     <<: *dts
     command: [agent]
     environment: {<<: *settings, DTS_AGENT: agent-2, DTS_SLOTS: 4, DTS_METRICS_ADVERTISE: "agent-2:9464"}
     volumes: [agent-2:/var/lib/dts]
-    stop_grace_period: 90s
+    stop_grace_period: 86400s
   agent-3:
     <<: *dts
     command: [agent]
     environment: {<<: *settings, DTS_AGENT: agent-3, DTS_SLOTS: 4, DTS_METRICS_ADVERTISE: "agent-3:9464"}
     volumes: [agent-3:/var/lib/dts]
-    stop_grace_period: 90s
+    stop_grace_period: 86400s
 
   prometheus:
     <<: *quiet

@@ -44,7 +44,7 @@ class AgentProcess:
         its lease, it gives up at least `reserve` seconds before the deadline of its fence. A forked agent starts in
         the control group `group`.
         """
-        usual: dict[str, object] = {"agent": "agent-1", "slots": 4, "lease": 60, "drain": 60, "grace": 0.3}
+        usual: dict[str, object] = {"agent": "agent-1", "slots": 4, "lease": 60, "grace": 0.3}
         usual |= {"redis_url": url, "home": home}
         given = {f"DTS_{name.upper()}": str(value) for name, value in (usual | settings).items()}
         self.home = home

@@ -42,7 +42,7 @@ def test_the_first_signal_lets_running_tasks_finish_and_takes_no_new_ones(
     real_client.reached(waiting, Status.PENDING)
 
     agent.process.send_signal(number)
-    agent.says("stopping: waiting for 1 running tasks")
+    agent.says(f"stopping: waiting for 1 running tasks: {running}.")
     late = real_client.push("true")
     (tmp_path / "go").touch()
     assert agent.exit_code() == 0
@@ -64,7 +64,7 @@ def test_the_first_signal_lets_running_tasks_finish_and_takes_no_new_ones(
 def test_an_idle_agent_stops_without_waiting(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, drain=NEVER, grace=NEVER).ready()
+    agent = agents(server.url, grace=NEVER).ready()
     real_client.works()
     agent.term()
     assert agent.exit_code() == 0
@@ -74,7 +74,7 @@ def test_an_idle_agent_stops_without_waiting(
 def test_the_second_signal_hands_running_tasks_back_without_using_up_a_retry(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent
 ) -> None:
-    agent = agents(server.url, drain=NEVER).ready()
+    agent = agents(server.url).ready()
     ids = [
         real_client.push("echo $$; exec sleep 60"),
         real_client.push("trap '' TERM; echo $$; while :; do sleep 0.05; done"),
@@ -121,7 +121,7 @@ def test_while_draining_everything_else_continues(
     server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:
     """Renewals, live output, cancelling and reporting still work."""
-    agent = agents(server.url, drain=NEVER).ready()
+    agent = agents(server.url).ready()
     long = real_client.push(f"{wait_for(tmp_path / 'print')}; echo live; {wait_for(tmp_path / 'go')}")
     cancelled = real_client.push("sleep 60")
     for task_id in (long, cancelled):

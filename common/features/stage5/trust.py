@@ -28,6 +28,8 @@ USES_PROGRESS = "usesProgress"
 """The field of a hash that has `Trust.uses_progress`."""
 ROLLOUT = "inRollout"
 """The field of a hash that has `Trust.in_rollout`, and the kind of task that no borrowed machine takes."""
+SUBTASK = "subtask"
+"""The field of a hash that has `Trust.is_subtask`, and the only kind of task that a stopping agent may still take."""
 ORIGIN = "jobOrigin"
 """The field of a hash that has `Trust.origin`."""
 
@@ -66,6 +68,8 @@ class Trust:
     """For a descendant of a job's run: the text of its `Origin` (common.features.stage5.jobs.job_run)."""
     in_rollout: bool = False
     """Whether it is a task of `onEach`, or of a child run below such a step."""
+    is_subtask: bool = False
+    """Whether another task has submitted it, or its workflow."""
     uses_progress: bool = False
     """Whether its command names $TASK_PROGRESS, or an attempt has written to that file."""
 
@@ -87,6 +91,7 @@ class Trust:
             fields += [ROLLOUT, "1"]
         if self.submitter:
             fields += ["submittedBy", self.submitter.task_id, "submittedIn", str(self.submitter.attempt)]
+            fields += [SUBTASK, "1"]
         if self.origin:
             fields += [ORIGIN, self.origin]
         return fields
@@ -113,17 +118,20 @@ class Trust:
             guest="guest" in fields,
             origin=fields.get(ORIGIN, ""),
             in_rollout=bool(fields.get(ROLLOUT)),
+            is_subtask=bool(fields.get(SUBTASK)),
             uses_progress=bool(fields.get(USES_PROGRESS)),
         )
 
     @property
     def kinds(self) -> frozenset[str]:
-        """The kinds that apply to the task, out of KINDS and ROLLOUT."""
+        """The kinds that apply to the task, out of KINDS, ROLLOUT and SUBTASK."""
         kinds = frozenset() if self.trusted else _NOT_TRUSTED
         if self.shared:
             kinds |= {SHARED}
         if self.in_rollout:
             kinds |= {ROLLOUT}
+        if self.is_subtask:
+            kinds |= {SUBTASK}
         if self.uses_progress:
             kinds |= {PROGRESS}
         if self.withheld:
@@ -135,7 +143,7 @@ TRUSTED = Trust(trusted=True)
 UNTRUSTED = Trust()
 _BY_ADMIN = Trust(trusted=True, input=FROM_TRUSTED)
 _NOT_TRUSTED = frozenset({NOT_TRUSTED})
-_RARE_FIELDS = ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, USES_PROGRESS)
+_RARE_FIELDS = ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, SUBTASK, USES_PROGRESS)
 
 
 def trust_of(*, by_admin: bool) -> Trust:

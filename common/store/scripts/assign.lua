@@ -40,10 +40,15 @@ local is_on_hold = Agents.on_hold()
 -- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
 local agents = {}
 local function read_agent(name, lease, in_flight)
-  agents[name] = agents[name] or {
+  if agents[name] then
+    return agents[name]
+  end
+  local boot, unready = hmget(lease, 'boot', 'unready')
+  agents[name] = {
     name = name,
     lease = lease,
-    boot = redis.call('HGET', lease, 'boot'),
+    boot = boot,
+    unready = unready,
     is_cordoned = is_on_hold or redis.call('SISMEMBER', drained, name) == 1 or Agents.quarantined(quarantined, name),
     task_count = redis.call('ZCARD', in_flight),
   }

@@ -68,7 +68,7 @@ local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 
 Hooks.fields.due = { 'calendarRevision', 'trusted', 'digest', 'writtenBy' }
 Hooks.fields.fire = { 'calendarRevision', 'askedBy' }
-Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry', 'rates', 'needs' }
+Hooks.fields.assign = { 'unapproved', 'job', 'unresolved', 'group', 'project', 'ancestry', 'rates', 'needs', 'subtask' }
 Hooks.fields.cancel = { 'unresolved', 'ancestry' }
 Hooks.fields.requeue = { 'maxLost', 'job', 'jobOrigin' }
 Hooks.fields.retry = { 'approval', 'job', 'jobOrigin', 'followed', 'step', 'began', 'startedAt', 'late', 'submittedBy',
@@ -156,6 +156,10 @@ end
 
 -- The task stays in the queue.
 function Hooks.refuse.assignment(task, agent)
+  -- ONLY_SUBTASKS of common/domain/messages.py. The leader needs a second to notice it, and the agent starts what it gets.
+  if agent.unready == 'it is stopping, and takes only subtasks' and not task.subtask then
+    return 'SHUT'
+  end
   local owners = Used.owners_of(agent.name)
   if (owners or task.project) and not Machines.machine_role(owners, agent.lease, task.project) then
     return 'SHUT'

@@ -205,9 +205,12 @@ class Fence:
     def _forward_signals(self) -> None:
         """Send the received stop signals to the agent. After such a signal, the agent is not started again."""
         for number in self._read_stop_signals():
+            # A closed terminal sends SIGHUP, often twice. That stops the agent, but is never the second signal.
+            if number == signal.SIGHUP and self._stopping:
+                continue
             self._stopping = True
             try:
-                os.kill(self._agent_pid, number)
+                os.kill(self._agent_pid, signal.SIGTERM if number == signal.SIGHUP else number)
             except ProcessLookupError:
                 pass
 

@@ -2,6 +2,7 @@
 
 import hashlib
 import logging
+import math
 import threading
 from base64 import b64encode
 from dataclasses import dataclass, replace
@@ -31,13 +32,13 @@ class _Upload:
 class Uploader(Service):
     """Attempts take turns, a piece at a time. So a large upload holds up no small one, and none looks abandoned.
 
-    When the agent stops, it goes on for up to `drain` seconds, unless `hurry` is set or the server is away.
+    When the agent stops, it sends the rest, unless `hurry` is set, the server is away or `drain` seconds have passed.
     """
 
     name = "artifacts"
 
     def __init__(
-        self, spool: ArtifactSpool, server: Server, clock: Clock, drain: float, hurry: threading.Event
+        self, spool: ArtifactSpool, server: Server, clock: Clock, drain: float | None, hurry: threading.Event
     ) -> None:
         self._spool, self._server, self._clock, self._drain, self._hurry = spool, server, clock, drain, hurry
         self._begun: dict[Path, _Upload] = {}
@@ -65,7 +66,7 @@ class Uploader(Service):
         return 0.0
 
     def close(self) -> None:
-        end = self._clock.monotonic() + self._drain
+        end = math.inf if self._drain is None else self._clock.monotonic() + self._drain
         try:
             while self._spool.waiting and not self._hurry.is_set() and self._clock.monotonic() < end:
                 self.step()

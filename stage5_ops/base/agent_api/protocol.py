@@ -11,6 +11,7 @@ from typing import Annotated, Any, Generic, Literal, Self, TypeVar
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
 
+from common.domain.messages import ONLY_SUBTASKS
 from common.domain.output import LAST_POSITION
 from common.domain.parsing.names import TaskId, TypeName
 from common.domain.progress import MAX_SECONDS_LEFT
@@ -44,10 +45,12 @@ MAX_DISK_PATH = 500
 NEEDS_PAGE = 50
 """How many needed tasks one answer describes."""
 STOPPING = "it is stopping"
-"""The `unready` of a stopping agent, which has no registration that it could leave. The console raises no alarm.
+"""The `unready` of a stopping agent. The console raises no alarm.
 
 It is a code of the protocol: released agents send exactly this, so it must not be reworded.
 """
+WHILE_STOPPING = (STOPPING, ONLY_SUBTASKS)
+"""Each `unready` that a stopping agent has."""
 DRAINED = "drained-"
 """How the server begins the versions of desired states with `drain`. Agents need not know."""
 WATCHED = "-watched"

@@ -37,8 +37,8 @@ spec:
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {app.kubernetes.io/name: dts-agent}}
-      # Longer than DTS_DRAIN (60 s) and DTS_GRACE (5 s) together.
-      terminationGracePeriodSeconds: 90
+      # A stop waits for running tasks. Kubernetes needs a limit, after which it kills them.
+      terminationGracePeriodSeconds: 86400
       containers:
         - name: agent
           image: dts

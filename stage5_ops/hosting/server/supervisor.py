@@ -4,6 +4,7 @@ No other thread of it takes locks, so that it can fork at any time. The kernel k
 """
 
 import logging
+import math
 import os
 import select
 import signal
@@ -26,6 +27,7 @@ FIRST_PAUSE, LONGEST_PAUSE = 0.25, 30.0
 STABLE_AFTER = 30.0
 """After so many seconds of running, a part's earlier failures no longer count."""
 DISK_CHECK_INTERVAL = 1.0
+STOP_CHECK_INTERVAL = 0.5
 REFUSED = 2
 """The exit code of a part that can't run with its settings."""
 REVOKED = 77
@@ -74,6 +76,7 @@ class Supervisor:
         """While it is set, the caller stops the server if a part refuses its settings."""
         self._store_backoff, self._disk_full = Backoff(started=time.monotonic()), False
         self._stop_requests = 0
+        self._draining = False
         # Signals arrive as bytes in a pipe, so that one `select` waits for them and for Valkey's output.
         self._signals, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._private = [*private, self._signals, wake]
@@ -120,13 +123,36 @@ class Supervisor:
                 if part.refused and self.starting:
                     continue
                 log.error("the %s %s; restarting it in %g s", part.name, describe_exit(code), pause)
-            if not (part.pid or self.stopping()) and time.monotonic() >= part.backoff.due:
+            if not (part.pid or self._gives_up()) and time.monotonic() >= part.backoff.due:
                 self._start(part)
 
+    def drain(self, name: str, limit: float | None) -> None:
+        """Stop a part that first finishes its work, and keep the other parts and the store running meanwhile.
+
+        Its `stop_within` begins only with a second signal, or after `limit` seconds.
+        """
+        part = next((part for part in self.parts if part.name == name), None)
+        if not part:
+            return
+        self.parts.remove(part)
+        if not part.pid:
+            return
+        end = math.inf if limit is None else time.monotonic() + limit
+        os.kill(part.pid, signal.SIGTERM)
+        self._draining = True
+        while self._draining:
+            self.step(STOP_CHECK_INTERVAL)
+            self._draining = self._reap(part) is None and not self.hurried() and time.monotonic() < end
+        self._end([part], sent=1)
+
     def stop(self, *names: str) -> None:
-        """Stop these parts, and wait for their end. A further signal is passed on, which makes an agent hurry."""
-        parts = [part for part in self.parts if part.name in names and part.pid]
-        began, sent = time.monotonic(), 0
+        """Stop these parts, and wait for their end."""
+        self._end([part for part in self.parts if part.name in names], sent=0)
+
+    def _end(self, parts: Sequence[Part], sent: int) -> None:
+        """Wait for the end of parts that have had `sent` signals. Further ones are passed on, so that they hurry."""
+        parts = [part for part in parts if part.pid]
+        began = time.monotonic()
         while parts := [part for part in parts if self._reap(part) is None]:
             again, sent = sent < max(1, self._stop_requests), max(1, self._stop_requests)
             for part in parts:
@@ -135,10 +161,18 @@ class Supervisor:
                     os.kill(part.pid, signal.SIGKILL)
                 elif again:
                     os.kill(part.pid, signal.SIGTERM)
-            self._wait(0.5)
+            self._wait(STOP_CHECK_INTERVAL)
+
+    def _gives_up(self) -> bool:
+        """Return whether a part or a store that has died stays down."""
+        return self.hurried() if self._draining else self.stopping()
 
     def _on_signal(self, number: int, _: object) -> None:
-        self._stop_requests += number != signal.SIGCHLD
+        if number == signal.SIGHUP:
+            # A closed terminal sends it, often twice. That stops the server, but is never the second signal.
+            self._stop_requests = max(1, self._stop_requests)
+        elif number != signal.SIGCHLD:
+            self._stop_requests += 1
 
     def _wait(self, seconds: float) -> None:
         process = self.valkey.process if self.valkey else None
@@ -155,7 +189,7 @@ class Supervisor:
         if valkey and valkey.process and (code := valkey.process.poll()) is not None:
             valkey.stop()
             log.error("the store %s; restarting it in %g s", describe_exit(code), backoff.failed(time.monotonic()))
-        if not valkey or valkey.process or self.stopping() or time.monotonic() < backoff.due:
+        if not valkey or valkey.process or self._gives_up() or time.monotonic() < backoff.due:
             return
         if not self.has_room(valkey):
             backoff.due, backoff.pause = time.monotonic() + DISK_CHECK_INTERVAL, 0.0
@@ -165,7 +199,7 @@ class Supervisor:
             if self.member and not self.member.prepare_valkey():
                 backoff.due = time.monotonic() + FIRST_PAUSE
                 return
-            valkey.start(self.stopping)
+            valkey.start(self._gives_up)
         except (DtsError, OSError) as error:
             valkey.stop()
             log.error("%s. Retrying in %g s", error, backoff.failed(time.monotonic()))  # noqa: TRY400  no bug

@@ -120,7 +120,8 @@ def uninstall(scope: Scope, role: str) -> Path:
     if role == "server":
         # First, because it reports its last tasks to the server.
         uninstall_local_agent(scope)
-    systemctl.run("disable", "--now", path.name)
+    systemctl.stop(path.stem)
+    systemctl.run("disable", path.name)
     path.unlink()
     systemctl.run("daemon-reload")
     return path

@@ -36,6 +36,11 @@ class Scope:
         """Return a call of `systemctl` or `journalctl`, for a message."""
         return " ".join((program, *self.flags, *arguments))
 
+    def hurry_command(self, name: str) -> str:
+        """Return the command that sends a stopping service its second signal, so that it ends its tasks."""
+        # Without the option, the signal would also go to the store. Newer versions of systemd call it --kill-whom.
+        return self.command("systemctl", "kill", "--kill-who=main", name)
+
 
 def current_scope() -> Scope:
     """Return the scope of the user who runs this process."""

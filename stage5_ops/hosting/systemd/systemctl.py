@@ -2,9 +2,11 @@
 
 import subprocess
 import threading
+import time
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unready
+from dts_tools.output.console import print_note
 from stage5_ops.base.image import in_image
 from stage5_ops.hosting.systemd.scope import Scope
 
@@ -12,6 +14,8 @@ WATCH_SECONDS = 5.0
 """How long a service must keep running to count as started. Wrong settings and ports in use end it sooner."""
 READY_SECONDS = 60.0
 """How much longer a service may take to log that it is ready, on a slow machine."""
+EXPLAIN_STOP_AFTER = 3.0
+"""After so many seconds, the user learns why a stop takes time."""
 
 
 class Systemctl:
@@ -42,6 +46,22 @@ class Systemctl:
             raise Unready(f"`{self._scope.command('systemctl', *arguments)}` failed:\n{output}")
         return output
 
+    def stop(self, name: str) -> None:
+        """Stop a service. If it waits for running tasks, print which, and how to end them."""
+        note = threading.Timer(EXPLAIN_STOP_AFTER, self._explain_stop, [name, time.time()])
+        note.start()
+        try:
+            self.run("stop", name)
+        finally:
+            note.cancel()
+
+    def _explain_stop(self, name: str, since: float) -> None:
+        print_note(f"{name} is stopping, and first lets its running tasks finish.")
+        for line in self._log(name, since).splitlines():
+            if "stopping:" in line:
+                print_note(line)
+        print_note(f"To end them now, run this in another terminal: {self._scope.hurry_command(name)}")
+
     def start(self, name: str, clock: Clock, *, despite_warnings: bool = False) -> str:
         """Enable and restart a service, and return its log since then; '' if the user can't read the journal.
 
@@ -49,7 +69,7 @@ class Systemctl:
         `BadSetting` with that log. `despite_warnings` is for a service that usually warns while it waits for others.
         """
         self.run("enable", name)
-        self.run("stop", name)
+        self.stop(name)
         since = clock.time()
         end = clock.monotonic() + WATCH_SECONDS
         # This fails if the service ends before it is ready. Its log says more about that than systemctl does.

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
+from common.text.formatting import plural
 from dts_tools.cli.context_keys import API_URL
 from dts_tools.cli.errors import NotFound, Unreachable
 from dts_tools.cli.options import SECONDS, json_option, tasks_option
@@ -60,8 +61,8 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     The command uses your login or, on the server's machine, the server's data directory.
 
     On standard error, it also lists the jobs whose newest run has failed, the jobs with open work (work that still has
-    to be repaired or closed), everything that is paused, and the agents whose release is older than the server's.
-    These don't change the exit code.
+    to be repaired or closed), everything that is paused, and the agents that are stopping or are older than the
+    server. These don't change the exit code.
 
     To stop the notifications about a problem for a day, run `dts silence ID --for 1d`.
 
@@ -83,6 +84,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         open_work = read_open_work(connection.http)
         paused = read_pauses(connection.http)
         older_agents = _read_older_agents(connection)
+        stopping_agents = [] if as_json else _read_stopping_agents(connection)
         now = connection.clock.time()
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
@@ -105,6 +107,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         _note_failing(failing or [], owed, now)
         note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
         _note_older_agents(older_agents or [])
+        _note_stopping_agents(stopping_agents)
         _note_silences(found)
         _note_local_advice(problems if is_local else ())
     if not is_local:
@@ -217,6 +220,25 @@ def _note_older_agents(agents: Sequence[Mapping[str, str]]) -> None:
         names += f" and {len(others)} more"
     server_version = agents[0]["serverVersion"]
     print_note(f"These agents are older than the server ({server_version}): {names}. Upgrade them: `dts docs upgrade`")
+
+
+def _read_stopping_agents(connection: "TaskConnection") -> list[Mapping[str, Any]]:
+    """Return the agents whose stop waits for running tasks."""
+    from dts_client.errors import DtsError
+    from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
+
+    try:
+        agents = connection.http.ask("GET", "/api/v1/agents")["agents"]
+    except DtsError:
+        # The request for the agents' releases has warned already.
+        return []
+    return [agent for agent in agents if agent["unready"] in WHILE_STOPPING and agent["holds"]]
+
+
+def _note_stopping_agents(agents: Sequence[Mapping[str, Any]]) -> None:
+    for agent in agents:
+        name, tasks = agent["agent"], plural(agent["holds"], "running task")
+        print_note(f"Agent {name} is stopping, and waits for {tasks}: `dts list --agent {name} --status RUNNING`")
 
 
 def _note_local_advice(problems: Sequence[Mapping[str, Any]]) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from functools import cache
 
 from common.domain.batches import batches
+from common.domain.messages import ONLY_SUBTASKS
 from common.domain.status import Status
 from common.features.operations.declarations import Operations, changes
 from common.features.stage5.teams.projects import stored_key
@@ -109,12 +110,12 @@ class _Search:
             if all(map(self._since, ids := [task.task_id for task in tasks if task.project == self._project])):
                 return ids, _QUOTA
         ids = []
-        returning = [
+        others = [
             agent.name
             for agent in fleet.agents.values()
-            if agent.state is State.UNKNOWN and fits(agent.abilities, asked)
+            if (agent.state is State.UNKNOWN or agent.unready == ONLY_SUBTASKS) and fits(agent.abilities, asked)
         ]
-        for load in self._survey.loads([*fleet.ready_for(asked), *returning]):
+        for load in self._survey.loads([*fleet.ready_for(asked), *others]):
             ids += (parents := list(filter(self._since, self._survey.held_ids(load.name))))
             if len(parents) < load.slots:
                 return [], ""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from common.features.stage5.manual_waits import decode_waits
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.features.stage5.trust import ORIGIN
+from common.features.stage5.trust import ORIGIN, SUBTASK
 from common.transports.redis.fields import Field, flag_field, mark_field, number_field, text_field
 
 
@@ -32,6 +32,7 @@ class StoredRun:
     """Whether the run is in the archive, and Redis has only a few of its fields."""
 
     submitted_by = text_field("submittedBy")
+    subtask = text_field(SUBTASK)
     ancestry = text_field("ancestry")
     """Its path, if it submits tasks or was submitted by one (automation/descendants/scripts/descendants.lua)."""
 

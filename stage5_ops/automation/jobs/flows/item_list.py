@@ -44,6 +44,7 @@ _OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
 _INHERITED = (
     *(StoredTask.workflow_id, StoredTask.traceparent, StoredTask.tracestate, StoredTask.scheduled_by),
     *(StoredTask.retried_by, StoredTask.vouched, StoredTask.vouched_revision, StoredTask.allows_failure),
+    StoredTask.subtask,
 )
 """The fields that items copy from their step."""
 

@@ -14,6 +14,7 @@ from common.strategies.pool import Requirements, fits, fits_if_accepted
 from common.text.phrases import phrase
 from stage2_zk.scheduler.explanations import rejection_reason
 from stage5_ops.agents.presence.store import STALLED
+from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.fleet import LOSES_LEASE, QUARANTINED, Agent, Fleet, FleetReader, State
@@ -162,6 +163,11 @@ def _left_on_purpose(agent: Agent) -> tuple[str, str]:
     elif agent.state is State.DRAINED:
         summary = phrase("found.drained", "Agent {} is drained, and no other agent can do its work.", agent.name)
         advice = phrase("found.drained-do", "Run `dts agent resume {}`, or add an agent like it.", agent.name)
+    elif agent.unready in WHILE_STOPPING and not agent.seen_at:
+        text = "Agent {} is stopping, and waits for its running tasks. No other agent can do its work."
+        summary = phrase("found.stopping", text, agent.name)
+        text = "Wait, or end those tasks with `dts cancel`; `dts list --agent {}` shows them. Then start it again."
+        advice = phrase("found.stopping-do", text, agent.name)
     else:
         text = "Agent {} was stopped, and no other agent can do its work."
         summary = phrase("found.stopped", text, agent.name)

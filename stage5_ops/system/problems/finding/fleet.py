@@ -15,7 +15,7 @@ from common.strategies.pool import Requirements, fits
 from common.text.formatting import json_object
 from common.text.phrases import decode_phrases, phrase, with_phrases
 from stage5_ops.agents.presence.store import STALLED, STALLS_WITHIN
-from stage5_ops.base.agent_api.protocol import STOPPING
+from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.base.problems import ProblemKind
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.system.problems.finding.store import AgentRow, SurveyStore
@@ -170,7 +170,7 @@ def _agent(name: str, lease: str, seen: str, expected: str) -> Agent:
     unready = with_phrases(stored.unready, decode_phrases(stored.unready_id))
     if stored.revoked:
         state = State.REVOKED
-    elif "stopped" in fields or unready == STOPPING:
+    elif "stopped" in fields or unready in WHILE_STOPPING:
         state = State.STOPPED
     elif expected or stored.silent or not (lease or "at" in fields):
         state = State.UNKNOWN

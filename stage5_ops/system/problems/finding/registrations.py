@@ -52,8 +52,4 @@ class RegistrationCheck:
         load = survey.cluster.get("loads", {}).get(name)
         if not load:
             return False
-        allowed = REGISTERS_WITHIN
-        if load["running"]:
-            # An agent that stops leaves the registry first, and then finishes its tasks.
-            allowed += survey.settings.drain + survey.settings.grace
-        return survey.now - load["age"] - self._missing_since[name] >= allowed
+        return survey.now - load["age"] - self._missing_since[name] >= REGISTERS_WITHIN

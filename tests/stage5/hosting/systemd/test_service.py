@@ -34,6 +34,7 @@ case "$*" in
 *Version*) echo Version=252 ;;
 *SubState*) cat ~/state ;;
 *" start "*) echo "$*" >>~/calls; grep -q running ~/state ;;
+*" stop "*) echo "$*" >>~/calls; while [ -e ~/task ]; do sleep 0.02; done ;;
 *) echo "$*" >>~/calls ;;
 esac
 """
@@ -171,7 +172,7 @@ def test_the_unit_of_the_local_agent_goes_with_no_agent_and_with_the_server(home
         assert agent_unit.exists()
         assert dts(*removing).exit_code == 0
         assert not agent_unit.exists()
-    assert (home / "calls").read_text().count("disable --now dts-local-agent.service") == 2
+    assert (home / "calls").read_text().count("disable dts-local-agent.service") == 2
 
 
 @pytest.mark.long
@@ -293,12 +294,37 @@ def test_without_a_session_the_unit_is_written_and_the_error_says_how_to_get_one
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(
+    "command", [("install", "server", "--now"), ("uninstall", "server")], ids=lambda words: words[0]
+)
+def test_a_stop_that_waits_names_its_tasks_and_the_way_to_end_them(
+    home: Path, server_unit: Path, monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
+) -> None:
+    dts("install", "server")
+    assert "TimeoutStopSec=infinity" in server_unit.with_name("dts-local-agent.service").read_text()
+    (home / "task").touch()
+    (home / "log").write_text("INFO dts.agent stopping: waiting for 1 running tasks: export\nready: the console")
+    notes: list[str] = []
+
+    def note(text: str) -> None:
+        notes.append(text)
+        if text.startswith("To end them"):
+            (home / "task").unlink(missing_ok=True)
+
+    monkeypatch.setattr(systemctl, "EXPLAIN_STOP_AFTER", 0.1)
+    monkeypatch.setattr(systemctl, "print_note", note)
+    assert dts(*command).exit_code == 0
+    assert notes[1].endswith("1 running tasks: export")
+    assert "systemctl --user kill --kill-who=main dts-" in notes[2]
+
+
+@pytest.mark.long
 def test_uninstalling_keeps_data_and_settings(home: Path, server_unit: Path) -> None:
     (home / "data").mkdir()
     (home / "data/admin-token").touch()
     dts("install", "server", "--data", home / "data")
     assert dts("uninstall", "server").exit_code == 0
-    assert "--user disable --now dts-server.service" in (home / "calls").read_text()
+    assert "--user disable dts-server.service" in (home / "calls").read_text()
     assert not server_unit.exists()
     assert (home / "data/admin-token").exists()
     assert (home / ".config/dts/server.env").exists()

@@ -78,7 +78,8 @@ def test_an_agent_that_left_on_purpose_is_a_problem_only_when_runs_need_it(syste
         system.store.drain("nas", "test")
     assert system.problems() == []
     system.submit(2, labels={"has": "tape"})
-    assert ("dts agent resume nas" if how == "drained" else "nas.lan") in system.only("no-agent-fits:nas").advice
+    advice = {"drained": "dts agent resume nas", "stopping": "dts list --agent nas", "stopped": "nas.lan"}
+    assert advice[how] in system.only("no-agent-fits:nas").advice
     system.machine("other", has="tape")
     assert system.problems() == []
 
