@@ -8,9 +8,9 @@
 # The console is at http://127.0.0.1:8080. `docker compose down` keeps the data; with --volumes it deletes them.
 # docs/docker.md has upgrade, backup and restore.
 #
-# Tasks run in this container as the server's user, so they can read its data. To keep them apart, add --no-agent, and
-# let other machines join, through a proxy with HTTPS in front of this port: see docs/agents.md. With
-# `--untrusted refuse`, only the tasks of admins run here. The image has no bubblewrap for the sandbox.
+# Tasks run in this container as the server's user, so they can read its data. The image has no bubblewrap for a sandbox,
+# so only commands that an admin wrote run here. For the others, let other machines join, through a proxy with HTTPS in
+# front of this port: see docs/agents.md and docs/sandbox.md.
 name: dts-server
 
 services:

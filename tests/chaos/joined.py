@@ -235,6 +235,8 @@ class JoinedFaults:
         proxy = ReverseProxy([api.port or 0 for api in self._apis], random.Random(self._rng.random()))
         self._cleanup.callback(proxy.close)
         env = {**self._setting.agent_env, **crash_settings(self._setting.folder / name)}
+        if label == REFUSING_SEAT:
+            del env["DTS_UNTRUSTED"]
         agent = self._cleanup.enter_context(JoinedAgent(name, self._setting.folder / name, env))
         made = self._dts("agent", "token", "--json", f"--label=seat={label}", "--url", proxy.url)
         options = ["--untrusted", "refuse"] if label == REFUSING_SEAT else []

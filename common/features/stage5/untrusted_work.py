@@ -61,7 +61,7 @@ class AgentPolicies:
     def _fitting(self, task: TaskSpec, project: str) -> Iterator[tuple[str, str]]:
         """Yield the name and the policy of each agent of the project that has the task's type and labels."""
         # Only the parameters of a run decide a label with a placeholder.
-        wanted = {(name, value) for name, value in task.labels.items() if "$" not in value}
+        wanted = {(name, value) for name, value in task.labels.items() if not value.startswith("{from: ")}
         for name, entry in self._agents.items():
             labels = {**json_object(entry.get("labels") or "{}"), AGENT_LABEL: name}
             serves = self._ownerships.get(name, Ownership()).serves(project)

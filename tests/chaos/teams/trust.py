@@ -6,7 +6,7 @@ from typing import Any
 
 from common.store.tasks import TaskStore
 from dts_client import Client, Refused, Status, Task
-from dts_client.errors import NotAllowed
+from dts_client.errors import InvalidTask, NotAllowed
 from dts_tools.doctor.history.reader import TaskRecordsReader
 from dts_tools.doctor.history.trust import TrustCheck, check_refusals
 from dts_tools.lab.until import until
@@ -69,18 +69,22 @@ class TrustLoad(BackgroundLoad):
             self.wrong.append(f"{test.task_id} has trusted={test.trusted}")
 
     def _refusing_agent(self, number: int) -> None:
-        """Both send a task to that agent. The admin's overtakes Ann's."""
+        """Both send a task to that agent. Ann's is refused, or if the agent is away, the admin's overtakes it."""
         if not any((agent["labels"] or {}).get("seat") == REFUSING_SEAT for agent in answered(self._admin.agents)):
             return
         task = self._task(":", labels={"seat": REFUSING_SEAT})
-        anns = answered(lambda: self._ann.submit(**task, task_id=f"anns-{number}")).task_id
-        admins = answered(lambda: self._admin.submit(**task, task_id=f"admins-{number}")).task_id
-        self._task_ids += [anns, admins]
+        anns, admins = f"anns-{number}", f"admins-{number}"
+        with suppress(InvalidTask):
+            answered(lambda: self._ann.submit(**task, task_id=anns))
+            self._task_ids.append(anns)
+        answered(lambda: self._admin.submit(**task, task_id=admins))
+        self._task_ids.append(admins)
         if (status := self._ended(admins).status) is not Status.SUCCESS:
             self.wrong.append(f"the admin's task {admins} is {status}")
-        answered(lambda: self._ann.cancel([anns]))
-        if self._ended(anns).attempt:
-            self.wrong.append(f"the operator's task {anns} was placed on the agent that refuses such tasks")
+        if anns in self._task_ids:
+            answered(lambda: self._ann.cancel([anns]))
+            if self._ended(anns).attempt:
+                self.wrong.append(f"the operator's task {anns} was placed on the agent that refuses such tasks")
 
     def _retry(self, number: int) -> None:
         """A run fails, the admin changes its job, and Ann retries the run. Its second attempt would succeed."""

@@ -104,6 +104,12 @@ def test_a_team_follows_the_page_and_loses_nothing_to_a_kill(host: ContainerHost
     api.call("PUT", "secrets/outside", value="from-outside", anyTask=True)
     assert "`server --name HOST`" in host.run("docker exec dts dts agent token 2>&1")
 
+    api.succeeded(api.submit("true", "dts-server"))
+    operator = api.call("POST", "tokens", name="ann", role="operator")["token"]
+    task = shlex.quote(json.dumps({"content": "cat /var/lib/dts/server/admin-token"}))
+    curl = f"curl -sS --cacert ca.pem -H 'Authorization: Bearer {operator}'"
+    assert "no agent offers one" in host.run(f"{curl} --json {task} {URL}/api/v1/tasks")
+
     # The task's first attempt never ends. The next container has another host name.
     content = 'test "$TASK_ATTEMPT" = 2 || { touch /tmp/begun; sleep 3000; }'
     long_task = api.submit(content, "dts-server", onAgentLost="wait", timeout=3000)

@@ -1,4 +1,4 @@
-"""An apply warns if a job can't start afterwards, and a file that nobody has edited costs no trust."""
+"""An apply is refused or warns if a job can't start afterwards, and a file that nobody has edited costs no trust."""
 
 import json
 from typing import Any
@@ -10,7 +10,6 @@ from tests.support.mistakes import by_older_release
 
 pytestmark = pytest.mark.long
 
-REFUSED = "after this apply, a run can't be placed: the agents refuse untrusted tasks"
 BACKUP = {"jobId": "backup", "task": PLAIN}
 
 
@@ -37,19 +36,18 @@ def placement(answer: Any) -> list[str]:
 @pytest.fixture
 def strict(office: Office) -> Office:
     """Its only agent refuses untrusted tasks."""
-    lease = {"untrusted": "refuse", "types": "SHELL", "labels": "{}", "fields": "onAgentLost:wait"}
-    office.store.redis.hset(office.store.keys.agent("agent-1"), mapping=lease)
+    office.connect("agent-1", "refuse", fields="onAgentLost:wait")
     return office
 
 
 @pytest.mark.parametrize("name", [{"jobId": "backup"}, {"scheduleId": "backup", **HOURLY}])
-def test_an_operator_is_warned_of_an_edit_that_all_agents_refuse(strict: Office, name: dict[str, Any]) -> None:
+def test_an_operator_cant_apply_an_edit_that_all_agents_refuse(strict: Office, name: dict[str, Any]) -> None:
     assert placement(apply(strict, "root", name | {"task": PLAIN})) == []
-    edited = name | {"task": {"content": "./other"}}
 
-    for dry_run in (True, False):
-        (warning,) = placement(apply(strict, "ann", edited, dryRun=dry_run))
-        assert f" backup: {REFUSED}" in warning
+    status, answer = strict.apply("ann", name | {"task": {"content": "./other"}})
+
+    assert (status >= 400, "no agent offers one" in str(answer)) == (True, True)
+    assert apply(strict, "root", name | {"task": PLAIN})["unchanged"] == 1
 
 
 def test_an_operator_who_only_changes_the_source_is_not_warned(strict: Office) -> None:
@@ -94,8 +92,8 @@ def test_the_unchanged_file_of_an_older_release_keeps_its_trusted_revision(
     assert "must say what it undoes" in strict.refused("root", "POST", "apply", source="ops", files=files)
 
 
-def test_another_edit_beside_the_needs_is_a_change(strict: Office) -> None:
+def test_another_edit_beside_the_needs_is_a_change(office: Office) -> None:
     with by_older_release():
-        apply(strict, "root", release(["deploy", "build"], {"jobId": "release"}))
-        edited = apply(strict, "ann", release(["deploy"], {"jobId": "release"}, {"content": "./other"}))
-    assert len(edited["changes"]) == len(placement(edited)) == 1
+        apply(office, "root", release(["deploy", "build"], {"jobId": "release"}))
+        edited = apply(office, "ann", release(["deploy"], {"jobId": "release"}, {"content": "./other"}))
+    assert len(edited["changes"]) == 1

@@ -1,16 +1,20 @@
 """What the task of an operator can reach on a machine, with each value of --untrusted. Real servers and agents."""
 
 import os
+import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from dts_client import Client, Status
+from dts_client.errors import InvalidTask
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
 from tests.stage5.hosting.server.running import ServerProcess
-from tests.stage5.processes import run_dts, start
+from tests.stage5.processes import start
 
 pytestmark = pytest.mark.long
 
@@ -32,17 +36,10 @@ def output_of(client: Client, task_id: str) -> str:
     return client.log(task_id)
 
 
-def wait_until_refused(server: ServerProcess, token: str, task_id: str) -> None:
-    env = server.env | {"DTS_API_URL": server.url, "DTS_API_TOKEN": token}
-    until(lambda: "refuses untrusted tasks" in run_dts(["get", task_id, "--explain"], env, server.home).stdout, 60)
-    with server.client() as admin:
-        assert {entry["to"] for entry in admin.history(task_id)} == {"PENDING"}
-
-
 @pytest.mark.needs("root", "bwrap")
 def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_same_user(own_site: Site) -> None:
     site, env = own_site, {"DTS_USERS": "daemon", "DTS_TASK_USER": "", "DTS_SLOTS": "2"}
-    with site.client() as admin, Client(site.url, token := admin.create_token("ann", "operator")["token"]) as ann:
+    with site.client() as admin, Client(site.url, admin.create_token("ann", "operator")["token"]) as ann:
         admin.put_secret("db", VALUE, jobs=["dump"])
         job = {"content": 'echo /proc/$$/environ "$FILE"; sleep 600; :', "user": "daemon"}
         admin.put_job("dump", task=job | {"secrets": {"DB": "db"}, "secretFiles": {"FILE": "db"}})
@@ -59,21 +56,20 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
 
         agent = site.join("db1", env=env)
         run, reading = try_to_read()
-        assert output_of(ann, reading).count(VALUE) == 2
-        stop(agent, run)
-
-        assert agent.join(site.url, site.token(), "--untrusted", "refuse", "--no-run").wait() == 0, agent.log
-        site.wait_for(agent.run())
-        run, reading = try_to_read()
-        wait_until_refused(site.server, token, reading)
-        stop(agent, run, reading)
-
-        site.wait_for(agent.run("--untrusted", "sandbox"))
-        run, reading = try_to_read()
         seen = output_of(ann, reading)
         assert VALUE not in seen
         assert seen.endswith("daemon\n")
         assert admin.task(run).status is Status.RUNNING
+        stop(agent, run)
+
+        assert agent.join(site.url, site.token(), "--untrusted", "refuse", "--no-run").wait() == 0, agent.log
+        site.wait_for(agent.run())
+        assert [listed["untrusted"] for listed in admin.agents()] == ["refuse"]
+        assert agent.stop() == 0
+
+        site.wait_for(agent.run("--untrusted", "run"))
+        run, reading = try_to_read()
+        assert output_of(ann, reading).count(VALUE) == 2
         stop(agent, run)
 
 
@@ -87,24 +83,69 @@ def test_a_users_server_keeps_its_token_and_keys_from_the_task_of_an_operator(us
         seen = output_of(client, client.submit(command).task_id)
         return sum(file.read_text() in seen for file in files)
 
-    def restart(*options: str) -> None:
-        server.kill()
-        server.start(*options)
-
-    with server.client() as admin, Client(server.url, token := admin.create_token("ann", "operator")["token"]) as ann:
-        assert files_read(ann) == 2
-        assert "--untrusted" in admin.create_token("bob", "operator")["warning"]
-
-        restart("--untrusted", "refuse")
-        assert files_read(admin) == 2
-        wait_until_refused(server, token, ann.submit(command).task_id)
-
-        restart("--untrusted", "sandbox")
-        assert files_read(ann) == 0
-
-        restart()
+    with server.client() as admin, Client(server.url, admin.create_token("ann", "operator")["token"]) as ann:
         assert (files_read(ann), files_read(admin)) == (0, 2)
-        assert "warning" not in admin.create_token("eve", "operator")
+
+        for options in (["--untrusted", "run"], []):
+            server.kill()
+            server.start(*options)
+            assert files_read(ann) == 2
+
+
+@pytest.mark.needs("root", "bwrap", "user namespaces")
+@pytest.mark.parametrize("user", ["ordinary", "root"])
+def test_no_field_of_a_task_leads_an_operator_to_the_servers_files(tmp_path: Path, user: str) -> None:
+    # The sandbox shows the directory around the data, as it shows /opt. Root's server even lets tasks be root.
+    users = "root" if user == "root" else ""
+    env = {"DTS_USERS": users, "DTS_TASK_USER": users, "DTS_SANDBOX_SHOW": str(tmp_path)}
+    with ServerProcess(tmp_path, env=env) as server:
+        server.wrapper = AS_ORDINARY_USER if user == "ordinary" else ()
+        file = server.start().data / "admin-token"
+        server.succeeds("login", server.url, "--token-file", file)
+        search = f"grep -rsh dts_ . {file.parent} /proc/*/root{file}; find {tmp_path} -type s -printf 'type=%y'"
+        tasks: list[dict[str, Any]] = [
+            {"content": search, "cwd": str(tmp_path), "user": users or None},
+            {"content": "cat admin-token", "cwd": str(file.parent)},
+            {"content": f"ln -s {file} $TASK_ARTIFACTS/a; ln {file} $TASK_ARTIFACTS/b"},
+            {"content": f"ln -sf {file} $TASK_RETURN", "returns": "text"},
+            {"content": f"ln -sf {file} $TASK_PROGRESS"},
+            {"content": "linecache:getline", "type": "CALL", "args": [str(file), 1]},
+            {"content": f"print(open('{file}').read())", "type": "PYTHON"},
+        ]
+        with server.client() as admin, Client(server.url, admin.create_token("ann", "operator")["token"]) as ann:
+            assert server.token in admin.log(admin.wait(admin.submit(f"cat {file}").task_id, 60).task_id)
+            for task in tasks:
+                fields = {name: value for name, value in task.items() if value}
+                ended = ann.wait(ann.submit(**fields).task_id, 60)
+                seen = f"{ended} {ann.log(ended.task_id)}"
+                assert (ended.status.final, server.token in seen, "type=s" in seen) == (True, False, False), task
+                assert not ann.artifacts(ended.task_id)["files"]
+
+
+def test_without_bubblewrap_an_admin_notices_nothing_and_an_operator_is_refused(tmp_path: Path) -> None:
+    (programs := tmp_path / "bin").mkdir()
+    (programs / "bash").symlink_to(shutil.which("bash") or "")
+    ledger = tmp_path / "ledger"
+    with ServerProcess(tmp_path, env={"PATH": str(programs)}) as server:
+        server.start("--untrusted", "run")
+        with server.client() as admin, Client(server.url, admin.create_token("ann", "operator")["token"]) as ann:
+            ann.put_job("backup", task={"content": f"echo ann >> '{ledger}'"})
+            server.stop()
+            # Like a data directory of 0.25.0, in which nobody has chosen a value.
+            (server.data / "untrusted").unlink()
+            logged = len(server.log)
+            server.start()
+
+            output_of(admin, admin.submit(f"echo admin >> '{ledger}'").task_id)
+            assert not re.search("WARNING.*(sandbox|untrusted|can read)", server.log[logged:])
+            assert "sandbox" not in str(admin.problems())
+            with pytest.raises(InvalidTask, match=r"needs bubblewrap, or with `--untrusted run`"):
+                ann.submit(f"echo ann >> '{ledger}'")
+
+            ann.run_job("backup")
+            assert "its runs can't start" in server.run("doctor", "--data", server.data).stdout
+            until(lambda: "refuses untrusted tasks" in str(admin.problems()), within=120, every=1)
+    assert ledger.read_text() == "admin\n"
 
 
 def test_a_servers_separate_agent_takes_the_option_and_keeps_it(tmp_path: Path) -> None:

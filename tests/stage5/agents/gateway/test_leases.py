@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import Unavailable
+from common.features.stage5.trust import NOT_TRUSTED, kinds_refused, untrusted_policy
 from common.store.leases import Leases
 from stage5_ops.agents.gateway.endpoints import Endpoints
 from stage5_ops.agents.presence.store import Presence
@@ -29,6 +30,26 @@ def test_name_and_labels_come_from_the_credential_not_from_the_request(rig: Rig)
     }
     assert json.loads(lease["labels"]) == json.loads(lease["info"])["labels"] == {"role": "db"}
     assert (lease["joined"], rig.redis.exists("agent:web1")) == ("1", 0)
+
+
+@pytest.mark.parametrize(
+    ("info", "policy"),
+    [
+        ({"version": "0.25.0", "untrusted": "run"}, "refuse"),
+        ({"version": "0.25.0", "untrusted": "sandbox"}, "sandbox"),
+        ({"version": "0.26.0", "untrusted": "run"}, "run"),
+        ({}, "refuse"),
+    ],
+)
+def test_only_a_chosen_value_lets_untrusted_tasks_in(rig: Rig, info: dict[str, str], policy: str) -> None:
+    rig.agent("db1", leased=False).ask("lease", info={"slots": 1, "types": ["SHELL"], **info})
+    assert untrusted_policy(rig.store.leases(["db1"])["db1"]) == policy
+
+
+def test_a_lease_that_a_server_of_0_25_gave_gets_no_untrusted_tasks(rig: Rig) -> None:
+    rig.agent("db1")
+    rig.redis.hdel("agent:db1", "untrusted")
+    assert NOT_TRUSTED in kinds_refused(rig.store.leases(["db1"])["db1"])
 
 
 def test_renewals_name_the_servers_and_are_more_frequent_if_there_are_several(rig: Rig) -> None:

@@ -1,4 +1,4 @@
-"""Real servers and agents with DTS_UNTRUSTED=sandbox, of root and of an ordinary user."""
+"""Real servers and agents with a sandbox, of root and of an ordinary user."""
 
 import json
 import os
@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from dts_client import Client
+from dts_client.errors import InvalidTask
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
 from tests.stage5.agents.unreachable.agent.test_wait_tasks import DirectAgent
@@ -15,7 +16,7 @@ from tests.stage5.hosting.server.running import ServerProcess, runs
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("root", "bwrap", "user namespaces")]
 
-SANDBOX = {"DTS_UNTRUSTED": "sandbox", "DTS_USERS": "", "DTS_TASK_USER": ""}
+SANDBOX = {"DTS_USERS": "", "DTS_TASK_USER": ""}
 ORDINARY = ("unshare", "--map-user=4711", "--map-group=4711")
 """A user without capabilities who owns the files of root, so that the checkout may be in a private folder."""
 
@@ -68,7 +69,7 @@ def test_secrets_needs_and_artifacts_work_and_the_fence_ends_a_sandbox(site: Sit
 
 
 @pytest.mark.parametrize(("name", "problem"), [("missing", "is not installed"), ("forbidden", "Allow user namespaces")])
-def test_without_a_sandbox_untrusted_tasks_wait(site: Site, operator: Client, name: str, problem: str) -> None:
+def test_without_a_sandbox_untrusted_tasks_are_refused(site: Site, operator: Client, name: str, problem: str) -> None:
     agent = site.agent(name, {"DTS_UNTRUSTED": "sandbox", **({"PATH": "/nowhere"} if name == "missing" else {})})
     if name == "forbidden":
         # The limit belongs to the new namespace, not to the machine.
@@ -77,12 +78,13 @@ def test_without_a_sandbox_untrusted_tasks_wait(site: Site, operator: Client, na
     site.wait_for(agent.join(site.url, site.token()))
     assert problem in agent.log
     with site.client() as admin:
-        untrusted, asking = operator.submit("echo ran").task_id, admin.submit("echo ran", sandbox=True).task_id
+        with pytest.raises(InvalidTask, match="no agent offers one"):
+            # The server learns of a new agent within a second.
+            until(lambda: not operator.submit("echo ran", labels={"dts.agent": name}), within=60)
+        asking = admin.submit("echo ran", sandbox=True).task_id
         assert output_of(admin, admin.submit("echo ran").task_id) == "ran\n"
-        until(lambda: "refuses untrusted tasks" in site.dts("get", untrusted, "--explain").stdout, within=60)
         until(lambda: "install bubblewrap" in site.dts("get", asking, "--explain").stdout, within=60)
-        for task_id in (untrusted, asking):
-            admin.cancel(task_id)
+        admin.cancel(asking)
     agent.stop()
 
 

@@ -87,8 +87,8 @@ def test_in_the_test_mode_a_task_with_its_own_token_needs_no_option(
 def test_tasks_submit_tasks_on_both_machines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     settings = {"DTS_SLOTS": "4", "DTS_USERS": f"{OWN_USER},daemon"}
     with Site(tmp_path, settings | {"DTS_LABELS": "at=server"}) as site:
-        site.server.start("--listen", "0.0.0.0:0", "--name", "localhost", "--untrusted", "sandbox")
-        site.join("second", "at=second", env=settings | {"DTS_UNTRUSTED": "sandbox", "PATH": site.server.env["PATH"]})
+        site.server.start("--listen", "0.0.0.0:0", "--name", "localhost")
+        site.join("second", "at=second", env=settings | {"PATH": site.server.env["PATH"]})
         assert site.ca
         with site.client() as admin:
             token = admin.create_token("shop", "operator")["token"]

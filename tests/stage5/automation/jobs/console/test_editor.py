@@ -208,6 +208,17 @@ def test_a_run_that_would_wait_and_a_lost_comment_get_a_warning(
     assert warning in browser.followed(browser.post("/new-job", text=text)).text
 
 
+def test_an_operator_learns_that_the_job_will_run_in_a_sandbox(
+    guarded: ConsoleApp, tokens: Tokens, backend: ConsoleBackend
+) -> None:
+    assert backend.leases.take("web", "boot", 600, {"slots": 1, "types": "SHELL", "untrusted": "sandbox"})
+    operator = guarded.browser()
+    operator.log_in(tokens.operator)
+    text = "jobId: backup\ntask: {content: ./backup}"
+    assert "it will run in a sandbox" in operator.post("/new-job/preview", text=text).text
+    assert "it will run in a sandbox" in operator.followed(operator.post("/new-job", text=text)).text
+
+
 def test_the_type_of_a_plug_in_and_a_label_from_a_parameter_get_no_warning(
     browser: Browser, backend: ConsoleBackend
 ) -> None:
