@@ -58,7 +58,8 @@ def test_after_a_failover_all_processes_continue_and_every_stored_task_succeeds(
 ) -> None:
     environ = {
         "DTS_REDIS_URL": pair.url,
-        "DTS_DURABILITY": "durable",
+        # Unset, because the default must survive a failover.
+        "DTS_DURABILITY": "",
         "DTS_RPC_SECRET": SECRET,
         "DTS_SESSION": "3",
         "DTS_LEASE": "6",

@@ -26,6 +26,10 @@ _NO_CONFIG_FILE = (
     ". This Redis has no configuration file, so also add the settings to its command line. "
     "Otherwise its next start forgets them, and ignores the append-only file"
 )
+_HAD_A_FILE = (
+    ". If Redis had that file before a restart, CONFIG SET would overwrite it: "
+    "read `dts docs troubleshooting#store-unsafe` first"
+)
 _ACCEPT_LOSS = "To accept that tasks can be lost or run twice, set DTS_DURABILITY=fast"
 _ALWAYS_NEEDED = ("scripts", "eviction")
 """The risks that count with any durability."""
@@ -140,7 +144,7 @@ def _how_to_set(name: str, value: str) -> str:
 
 def _persistence(client: Redis, info: Info) -> Iterator[Risk]:
     if not info.get("aof_enabled"):
-        advice = TURN_ON_AOF + (_NO_CONFIG_FILE if info.get("config_file") == "" else "")
+        advice = TURN_ON_AOF + (_NO_CONFIG_FILE if info.get("config_file") == "" else "") + _HAD_A_FILE
         yield Risk("persistence", "durability is 'durable', but this Redis keeps no append-only file", advice)
         return
     found = {name: config_of(client, name) for name in DURABLE}

@@ -26,7 +26,6 @@ from stage5_ops.hosting.systemd.account import acting_as
 from tests.conftest import OwnRedis
 from tests.stage5.access.secrets.conftest import key_file
 from tests.stage5.hosting.server.running import ServerProcess
-from tests.support.archives import local_variables
 from tests.support.servers import ON_DISK
 
 pytestmark = pytest.mark.long
@@ -76,8 +75,8 @@ def test_a_server_joins_on_an_external_redis_also_after_a_lost_answer(
     own_redis: OwnRedis, tmp_path: Path, stack: ExitStack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     keys = key_file(tmp_path / "elsewhere")
-    env = {"DTS_REDIS_URL": own_redis(*ON_DISK).url, "DTS_SECRET_KEYS": str(keys), **local_variables(tmp_path)}
-    first = stack.enter_context(ServerProcess(tmp_path / "a", env=env)).start(*HTTPS)
+    env = {"DTS_REDIS_URL": own_redis(*ON_DISK).url, "DTS_SECRET_KEYS": str(keys)}
+    first = stack.enter_context(ServerProcess(tmp_path / "a", env=env)).start(*HTTPS, "--no-archive")
     second, (url, token) = stack.enter_context(ServerProcess(tmp_path / "b")), invite(first)
     assert "only at an https://" in join(second, url.replace("https", "http"), token, code=2)
     assert "token was not sent" in join(second, url, f"{token[:-64]}{'0' * 64}", code=5)
