@@ -4,9 +4,10 @@ import subprocess
 import threading
 import time
 
+import click
+
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unready
-from dts_tools.output.console import print_note
 from stage5_ops.base.image import in_image
 from stage5_ops.hosting.systemd.scope import Scope
 
@@ -54,13 +55,15 @@ class Systemctl:
             self.run("stop", name)
         finally:
             note.cancel()
+            note.join()
 
     def _explain_stop(self, name: str, since: float) -> None:
-        print_note(f"{name} is stopping, and first lets its running tasks finish.")
-        for line in self._log(name, since).splitlines():
-            if "stopping:" in line:
-                print_note(line)
-        print_note(f"To end them now, run this in another terminal: {self._scope.hurry_command(name)}")
+        lines = [
+            f"{name} is stopping, and first lets its running tasks finish.",
+            *(line for line in self._log(name, since).splitlines() if "stopping:" in line),
+            f"To end them now, run this in another terminal: {self._scope.hurry_command(name)}",
+        ]
+        click.echo("\n".join(lines), err=True)
 
     def start(self, name: str, clock: Clock, *, despite_warnings: bool = False) -> str:
         """Enable and restart a service, and return its log since then; '' if the user can't read the journal.

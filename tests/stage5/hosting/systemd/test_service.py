@@ -304,18 +304,13 @@ def test_a_stop_that_waits_names_its_tasks_and_the_way_to_end_them(
     assert "TimeoutStopSec=infinity" in server_unit.with_name("dts-local-agent.service").read_text()
     (home / "task").touch()
     (home / "log").write_text("INFO dts.agent stopping: waiting for 1 running tasks: export\nready: the console")
-    notes: list[str] = []
-
-    def note(text: str) -> None:
-        notes.append(text)
-        if text.startswith("To end them"):
-            (home / "task").unlink(missing_ok=True)
-
+    # The task ends once its name has been read.
+    (home / "journalctl").write_text("#!/bin/sh\ncat ~/log; rm -f ~/task")
     monkeypatch.setattr(systemctl, "EXPLAIN_STOP_AFTER", 0.1)
-    monkeypatch.setattr(systemctl, "print_note", note)
-    assert dts(*command).exit_code == 0
-    assert notes[1].endswith("1 running tasks: export")
-    assert "systemctl --user kill --kill-who=main dts-" in notes[2]
+    done = dts(*command)
+    assert done.exit_code == 0
+    assert "1 running tasks: export" in done.stderr
+    assert "systemctl --user kill --kill-who=main dts-" in done.stderr
 
 
 @pytest.mark.long
