@@ -15,10 +15,8 @@ from common.features.admission.refusal import refuse, refused
 from common.features.admission.variables import When
 from common.features.admission.work import Way, Work
 from common.features.basic_store import BasicStore
-from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_project_of
-from common.features.stage5.untrusted_work import why_no_agent_accepts
 from common.features.upgrades.versions import JOBS, STAGE_5_FEATURES, features_used
 from common.process.plugins import Hook
 from common.text.phrases import phrase
@@ -32,6 +30,9 @@ class Stage5Admission(Protocol):
 
 
 _STAGE_5 = Hook[Callable[[BasicStore], Stage5Admission]]("stage5_ops.automation.admission:Admission")
+_REFUSE_IF_NO_AGENT_ACCEPTS = Hook[Callable[[BasicStore, Work], None]](
+    "stage5_ops.automation.untrusted_work:refuse_if_no_agent_accepts"
+)
 
 
 def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, way: Way = Way.SUBMIT) -> None:
@@ -51,7 +52,7 @@ def admit(store: BasicStore, given: Sequence[Submission] | Submission | Work, wa
     if store.dead_receivers and work.way.is_new and work.notify and not work.is_by_task:
         store.dead_receivers.refuse(work.notify, work.refusal)
     if work.way.is_new and not caller.get().trusted:
-        _refuse_if_no_agent_accepts(store, work)
+        _REFUSE_IF_NO_AGENT_ACCEPTS.target(store, work)
 
 
 def admit_new_tasks(store: BasicStore, tasks: Sequence[Submission]) -> None:
@@ -88,18 +89,6 @@ def why_id_is_foreign(store: BasicStore, run_id: str, project: str) -> str:
         return ""
     english = "the id {} begins with the prefix of another project; choose another id, or that project with --project"
     return phrase("project.foreign-id", english, repr(run_id))
-
-
-def _refuse_if_no_agent_accepts(store: BasicStore, work: Work) -> None:
-    """Refuse untrusted work that would wait for ever, because the agents of stage 5 have no sandbox for it."""
-    runs = [part for part in work.around or work.tasks if isinstance(part, MayBeRun)]
-    # The child of a trusted task is trusted, although its caller is no admin.
-    if runs and all(run.trust and run.trust.trusted for run in runs):
-        return
-    why = why_no_agent_accepts(store, work.tasks, work.project)
-    # Repeating a request that was accepted must still be safe.
-    if why and not work.is_stored():
-        raise work.refusal(why)
 
 
 def _work_of(store: BasicStore, given: Sequence[Submission] | Submission, way: Way) -> Work:

@@ -1,12 +1,12 @@
 """What schedules ask of stage 5: jobs and calendars. A learner can skip it."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Literal, Protocol, TypeVar
 
 from redis import Redis
 
-from common.domain.task import Submission
+from common.domain.task import Submission, TaskSpec
 from common.features.admission.mistake import Mistake
 from common.features.schedules.decision import Decision, ScheduleState
 from common.features.schedules.runs import PendingRun
@@ -68,6 +68,10 @@ PAUSE_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Literal["pause", "res
     "stage5_ops.automation.pauses.warnings:schedule_warnings"
 )
 """Says what else starts the job of a paused schedule, or that the job itself is paused."""
+SANDBOX_WARNINGS = Hook[Callable[[TaskStore, str, Iterable[TaskSpec]], list[str]]](
+    "stage5_ops.automation.untrusted_work:sandbox_warnings"
+)
+"""Given the id and the tasks of a schedule that no admin has stored, says whether they run in a sandbox."""
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
     "stage5_ops.system.problems.store:stuck_ids"
 )

@@ -77,6 +77,7 @@ def arguments(ids: dict[str, list[str]]) -> dict[str, list[Any]]:
         "workflow": [Workflow.of({"tasks": {"a": TASK}})],
         "secret_change": [SecretChange(jobs=["billing-*"])],
         "submissions": [[Submission.of(**TASK, **more)] for more in ({"needs": ids["task"][:1]}, {"project": MARK})],
+        "definitions": [[["job", THING, {"task": TASK}]]],
         "steps": [[step | {"kind": kind, "definition": None}] for kind in kinds[:3]],
     }  # fmt: skip
 

@@ -7,8 +7,10 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from common.domain.task import TaskSpec
+from common.features.admission.work import Work
 from common.features.basic_store import BasicStore
 from common.features.queries.overview import AGENT_LABEL
+from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.teams.store import read_ownerships, read_project_of
 from common.features.stage5.trust import REFUSE, SANDBOX, untrusted_policy
@@ -72,17 +74,20 @@ class AgentPolicies:
 _last_read: WeakKeyDictionary[BasicStore, AgentPolicies] = WeakKeyDictionary()
 
 
-def why_no_agent_accepts(store: BasicStore, tasks: Iterable[TaskSpec], project: str) -> str:
-    """Return why these untrusted tasks would wait for ever, or ''. Raises Unavailable."""
-    tasks = _one_of_each_kind(tasks)
+def refuse_if_no_agent_accepts(store: BasicStore, work: Work) -> None:
+    """Raise Rejected if this new work of an operator would wait for ever. Raises Unavailable."""
+    runs = [part for part in work.around or work.tasks if isinstance(part, MayBeRun)]
+    # The child of a trusted task is trusted, although its caller is no admin.
+    if runs and all(run.trust and run.trust.trusted for run in runs):
+        return
     last = _last_read.get(store)
-    if last and time.monotonic() - last.read_at < _FRESH and not last.all_refuse(tasks, project):
-        return ""
+    if last and time.monotonic() - last.read_at < _FRESH and not last.all_refuse(work.tasks, work.project):
+        return
     policies = _last_read[store] = AgentPolicies(store)
-    if not policies.all_refuse(tasks, project):
-        return ""
-    english = "no agent can run this: a command that no admin wrote needs a sandbox, and no agent offers one. {}"
-    return phrase("untrusted.refused", english, ways_out())
+    # Repeating a request that was accepted must still be safe.
+    if policies.all_refuse(work.tasks, work.project) and not work.is_stored():
+        english = "no agent can run this: a command that no admin wrote needs a sandbox, and no agent offers one. {}"
+        raise work.refusal(phrase("untrusted.refused", english, ways_out()))
 
 
 def ways_out() -> str:
