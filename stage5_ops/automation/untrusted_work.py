@@ -1,23 +1,20 @@
 """What the agents would do with work that no admin wrote. The admission refuses work that they all refuse."""
 
-import json
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
-from weakref import WeakKeyDictionary
 
 from common.domain.task import TaskSpec
 from common.features.admission.work import Work
 from common.features.basic_store import BasicStore
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.job_run import MayBeRun
-from common.features.stage5.teams.projects import Ownership
-from common.features.stage5.teams.store import read_ownerships, read_project_of
+from common.features.stage5.teams.store import read_project_of
 from common.features.stage5.trust import REFUSE, SANDBOX, untrusted_policy
+from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 
 _EXPECTED_FOR = 7 * 86_400
 """For how many seconds an absent agent is expected back."""
@@ -29,18 +26,15 @@ class AgentPolicies:
     """The DTS_UNTRUSTED of the agents that are connected or expected back, read once. Raises Unavailable."""
 
     def __init__(self, store: BasicStore) -> None:
-        self._store = store
+        self._store = store.extended(TaskStore)
         self.read_at = time.monotonic()
-        with redis_errors():
-            seen = store.redis.hgetall(store.keys.seen_agents)
         since = time.time() - _EXPECTED_FOR
-        entries = {str(name): json.loads(text) for name, text in seen.items()}
         self._agents: Mapping[str, Mapping[str, Any]] = {
             name: entry
-            for name, entry in entries.items()
+            for name, entry in self._store.seen_agents().items()
             if not entry.get("revoked") and to_seconds_or_zero(entry.get("at")) > since
         }
-        self._ownerships = read_ownerships(store.redis, store.keys)
+        self._ownerships = self._store.ownerships()
 
     def all_refuse(self, tasks: Iterable[TaskSpec], project: str) -> bool:
         """Return whether one of these untrusted tasks fits only agents that refuse it, and one of them is connected."""
@@ -48,10 +42,9 @@ class AgentPolicies:
             if any(policy != REFUSE for _, policy in self._fitting(task, project)):
                 continue
             # An agent that is away may be restarting with another value.
-            leases = [self._store.keys.agent(name) for name, _ in self._fitting(task, project)]
-            with redis_errors():
-                if leases and self._store.redis.exists(*leases):
-                    return True
+            names = [name for name, _ in self._fitting(task, project)]
+            if any(self._store.leases(names).values()):
+                return True
         return False
 
     def impose_sandbox(self, tasks: Iterable[TaskSpec], project: str) -> bool:
@@ -66,12 +59,13 @@ class AgentPolicies:
         wanted = {(name, value) for name, value in task.labels.items() if not value.startswith("{from: ")}
         for name, entry in self._agents.items():
             labels = {**json_object(entry.get("labels") or "{}"), AGENT_LABEL: name}
-            serves = self._ownerships.get(name, Ownership()).serves(project)
+            serves = self._ownerships[name].serves(project)
             if serves and task.type in entry.get("types", task.type).split(",") and wanted <= labels.items():
                 yield name, untrusted_policy(entry)
 
 
-_last_read: WeakKeyDictionary[BasicStore, AgentPolicies] = WeakKeyDictionary()
+_last_read: dict[BasicStore, AgentPolicies] = {}
+"""It has one entry at most, because a process has one store."""
 
 
 def refuse_if_no_agent_accepts(store: BasicStore, work: Work) -> None:
@@ -83,6 +77,7 @@ def refuse_if_no_agent_accepts(store: BasicStore, work: Work) -> None:
     last = _last_read.get(store)
     if last and time.monotonic() - last.read_at < _FRESH and not last.all_refuse(work.tasks, work.project):
         return
+    _last_read.clear()
     policies = _last_read[store] = AgentPolicies(store)
     # Repeating a request that was accepted must still be safe.
     if policies.all_refuse(work.tasks, work.project) and not work.is_stored():
