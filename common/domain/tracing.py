@@ -50,6 +50,8 @@ class Caller:
     """Stage 5: its roles, if it is limited to projects or has chosen one."""
     scope: frozenset[str] | None = None
     """Stage 5: the projects that this call may read or change. None stands for the whole server."""
+    token_id: str = ""
+    """Identifies its token or login, if it has one. Unlike the name, no later token has the same."""
 
     @property
     def trusted(self) -> bool:

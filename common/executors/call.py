@@ -16,7 +16,7 @@ from common.executors.failures import machine_failure
 from common.executors.outcomes import explained, largest_value, read_outcome
 from common.executors.spawn import Command
 from common.executors.task_files import NO_ENVIRONMENT, environment_python, hides_loaded_module, import_roots
-from common.executors.warm.interpreter import CLIENT_FILES, PROGRAM, ForkedProcess, InterpreterGone
+from common.executors.warm.interpreter import ForkedProcess, InterpreterGone, program_for, with_program
 from common.executors.warm.interpreters import InterpreterManager
 from common.executors.warm.protocol import SAFE
 from common.executors.warm.requests import interpreter_spec, needs_new_python, private_file, request_for
@@ -34,7 +34,7 @@ class CallExecutor:
     Modules come from the agent's working directory, its PYTHONPATH, and the packages installed for DTS_PYTHON or, if
     that is unset, for the agent's Python. Each call imports the function's module itself, unless it is in DTS_PRELOAD.
     `open` loads those modules, and `close` ends the warm interpreter. A task with `reuse` runs in a worker (reuse/).
-    In a sandbox, or with `dependencies` but no `reuse`, each call starts a new Python instead.
+    Other calls start a new Python if they are in a sandbox, or have `dependencies`.
 
     A task's `files` replace the agent's directory and DTS_PRELOAD, which may have another version of the same modules.
     Its `dependencies` also replace the agent's PYTHONPATH and packages.
@@ -74,10 +74,10 @@ class CallExecutor:
             )
         if task.spec.dependencies and not environment_python(task.spec):
             return NO_ENVIRONMENT
-        if self._context.sandbox or (task.spec.dependencies and not task.spec.reuse):
-            return self._run_in_new_python(task, function, cancelled, output)
         if task.spec.reuse:
             return (self._workers or self._load_workers()).run(task, cancelled, output)
+        if self._context.sandbox or task.spec.dependencies:
+            return self._run_in_new_python(task, function, cancelled, output)
         return self._run_in_fork(task, function, cancelled, output)
 
     def _run_in_fork(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
@@ -109,29 +109,25 @@ class CallExecutor:
             return self._commands.run(task, [function], cancelled, output, start=start, explain=explain)
 
     def _run_in_new_python(self, task: Task, function: str, cancelled: Cancellation, output: Output) -> Result:
-        user, program = self._context.user, Path(PROGRAM)
         python = environment_python(task.spec) or self._recipe.python
         directory = "" if task.paths.files else self._recipe.directory
         inherited = "" if task.spec.dependencies else self._context.environ.get("PYTHONPATH", "")
         searched = [str(Path(path).absolute()) for path in inherited.split(":") if path]
         try:
-            folder = user.readable(program.parent, *CLIENT_FILES) if user else program.parent
+            program = program_for(self._context.user)
             call = private_file()
         except OSError as error:
             return machine_failure(error)
-
-        # A copy for another user contains the client's files.
-        programs = [str(folder), str(CLIENT_FILES[0].parent)] if folder == program.parent else [str(folder)]
 
         def adapt(command: Command) -> Command:
             call.write(self._request(task, command))
             call.flush()
             return replace(
                 command,
-                argv=[python, *OPTIONS, str(folder / program.name), "once", directory, str(call.fileno())],
+                argv=[python, *OPTIONS, program, "once", directory, str(call.fileno())],
                 env={**command.env, "PYTHONPATH": ":".join(filter(None, [command.env.get("PYTHONPATH"), *searched]))},
                 descriptors=(call.fileno(),),
-                paths=replace(command.paths.reading(*programs), modules=tuple(filter(None, [directory, *searched]))),
+                paths=with_program(command.paths, program, [directory, *searched]),
             )
 
         def explain(result: Result) -> Result:

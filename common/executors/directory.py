@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import errno
 import fcntl
 import itertools
 import logging
@@ -196,6 +197,14 @@ def remove_directory(directory: str | Path) -> None:
         _remove_tree(directory)
 
 
+def empty_directory(directory: str) -> None:
+    """Delete the contents of a directory, including read-only ones, and make it private again. Raises OSError."""
+    try:
+        _empty(None, directory)
+    except RecursionError:
+        raise OSError(errno.ELOOP, "its folders are nested too deeply", directory) from None
+
+
 def _remove_tree(directory: Path) -> None:
     try:
         _remove_in(None, str(directory))
@@ -206,7 +215,12 @@ def _remove_tree(directory: Path) -> None:
 
 
 def _remove_in(parent: int | None, name: str) -> None:
-    """Delete a directory by descriptors. It follows no link and opens only directories, even if names change meanwhile.
+    _empty(parent, name)
+    os.rmdir(name, dir_fd=parent)
+
+
+def _empty(parent: int | None, name: str) -> None:
+    """Empty a directory by descriptors. It follows no link and opens only directories, even if names change meanwhile.
 
     The agent may be root, and the directory another user's.
     """
@@ -231,7 +245,6 @@ def _remove_in(parent: int | None, name: str) -> None:
                     os.unlink(entry, dir_fd=directory)
     finally:
         os.close(directory)
-    os.rmdir(name, dir_fd=parent)
 
 
 class ShortPathLink:

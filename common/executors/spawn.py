@@ -49,8 +49,47 @@ class NoSandbox(Exception):
 class Sandbox(Protocol):
     """Isolates commands from the rest of the machine. stage5_ops/agents/sandbox implements it."""
 
+    @property
+    def temporary(self) -> Sequence[str]:
+        """The writable directories that each sandbox has for itself, like /tmp."""
+        ...
+
     def run(self, command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups) -> Result:
         """Do what `run_process` does, in a new sandbox."""
+        ...
+
+    def prepare(self, command: Command) -> "PreparedSandbox | Result":
+        """Return a new sandbox for a command that the caller starts itself, or the failure of its task."""
+        ...
+
+    def watch(self, paths: AttemptPaths) -> Callable[[], bool]:
+        """Return a function that says whether a sandbox that is made now still shows what a new one would show."""
+        ...
+
+
+class PreparedSandbox(Protocol):
+    """The sandbox of one command. It ends with the thread that has started it."""
+
+    @property
+    def command(self) -> Command:
+        """What runs outside. Its `argv` ends with that of the command inside."""
+        ...
+
+    @property
+    def own_processes(self) -> int:
+        """How many processes it has beside those of the command."""
+        ...
+
+    def start(self, command: Command, output: int) -> "Process":
+        """See `Start`."""
+        ...
+
+    def explain(self, result: Result) -> Result:
+        """Add what only the sandbox knows to the result of the ended command."""
+        ...
+
+    def close(self) -> None:
+        """Free its resources."""
         ...
 
 

@@ -21,7 +21,17 @@ from common.features.stage5.outdated_agents import why_outdated
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
-from common.features.stage5.trust import ORIGIN, ROLLOUT, SHARED, SUBTASK, USES_PROGRESS, Trust, callers_trust, gives
+from common.features.stage5.trust import (
+    ORIGIN,
+    REUSE_GROUP,
+    ROLLOUT,
+    SHARED,
+    SUBTASK,
+    USES_PROGRESS,
+    Trust,
+    callers_trust,
+    gives,
+)
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
 
 if TYPE_CHECKING:
@@ -67,6 +77,8 @@ def add_feature_fields(submission: Submission, flat: list[str]) -> None:
         flat += ["stage5", "1"]
     trust = submission.trust or callers_trust()
     flat += trust.task_fields(needs=bool(submission.needs))
+    if submission.reuse:
+        flat += trust.source_fields()
     flat += project
     if run := submission.job_run:
         own = encode_job(run) + start_fields(submission)
@@ -99,6 +111,7 @@ def decode_feature_attributes(fields: dict[str, str]) -> dict[str, Any]:
         "warnings": (),
         "secret_values": NO_SECRETS,
         "run_variables": {},
+        "reuse_group": fields.get(REUSE_GROUP, ""),
         "family": NO_FAMILY,
         "trust": Trust.of(fields),
         "project": fields.get("project") or DEFAULT_PROJECT,

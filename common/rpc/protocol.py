@@ -55,6 +55,7 @@ REQUEST_ID_ARGUMENT = "request"
 """The id of the HTTP request that caused the call. The following arguments describe that request, too."""
 ADDRESS_ARGUMENT = "address"
 ADMIN_ARGUMENT = "callerIsAdmin"
+TOKEN_ARGUMENT = "callerTokenId"  # noqa: S105 - the name of an argument
 RIGHTS_ARGUMENT = "callerRights"
 """The roles of a caller who has projects."""
 SCOPE_ARGUMENT = "callerScope"
@@ -200,6 +201,7 @@ def encode_request(arguments: dict[str, Any]) -> bytes:
         TRACEPARENT_ARGUMENT: current_caller.traceparent,
         TRACESTATE_ARGUMENT: current_caller.tracestate,
         ADMIN_ARGUMENT: current_caller.admin,
+        TOKEN_ARGUMENT: current_caller.token_id,
     }
     nonempty_metadata = {name: value for name, value in metadata.items() if value}
     return to_json({**arguments, **nonempty_metadata})

@@ -24,6 +24,7 @@ from common.rpc.protocol import (
     REQUEST_ID_ARGUMENT,
     RIGHTS_ARGUMENT,
     SCOPE_ARGUMENT,
+    TOKEN_ARGUMENT,
     TRACEPARENT_ARGUMENT,
     TRACESTATE_ARGUMENT,
     HandshakeFailed,
@@ -172,7 +173,8 @@ def _pop_caller(arguments: dict[str, Any], *, connection_exposed: bool) -> Calle
     address = str(arguments.pop(ADDRESS_ARGUMENT, ""))
     traceparent = str(arguments.pop(TRACEPARENT_ARGUMENT, ""))
     tracestate = str(arguments.pop(TRACESTATE_ARGUMENT, ""))
-    caller = Caller(address, exposed=earlier_hop_exposed or connection_exposed, admin=is_admin)
+    token_id = str(arguments.pop(TOKEN_ARGUMENT, ""))
+    caller = Caller(address, exposed=earlier_hop_exposed or connection_exposed, admin=is_admin, token_id=token_id)
     caller = caller.in_trace(traceparent, tracestate)
     if RIGHTS_ARGUMENT not in arguments:
         return caller

@@ -140,7 +140,7 @@ GUARDS = (
     Guard(
         "reuse: a call ends only when its worker is the last process",
         "common/executors/reuse/runner.py",
-        ((" and worker.process.process_group.has_only_main_process()", ""),),
+        ((" and worker.is_alone()", ""),),
         ("tests/common/executors/reuse/test_ends.py::test_a_process_that_a_call_leaves_behind_ends_before_the_call",),
     ),
     Guard(

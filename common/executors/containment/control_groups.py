@@ -410,10 +410,10 @@ class ControlGroup:
                 reached.append(str(limit))
         return " and ".join(reached)
 
-    def has_only_main_process(self) -> bool:
+    def has_only_main_process(self, descendants: int = 0) -> bool:
         return (
             self._all_processes_joined_cgroup
-            and self._slot.has_only(self._main_pid)
+            and self._slot.has_only(self._main_pid, descendants)
             and not self._escape_tracker.find_survivors()
         )
 

@@ -109,8 +109,8 @@ class ProcessGroup(Protocol):
         """Describe the limit that was reached and ended a process; empty if none was."""
         ...
 
-    def has_only_main_process(self) -> bool:
-        """Return whether the main process, which has no children, is the only one."""
+    def has_only_main_process(self, descendants: int = 0) -> bool:
+        """Return whether there is no process but the main one and the `descendants` that it is known to have."""
         ...
 
     def mark_idle(self) -> bool:

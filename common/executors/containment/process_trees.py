@@ -175,11 +175,12 @@ class ProcessTree:
     def describe_limits_reached(self) -> str:
         return ""
 
-    def has_only_main_process(self) -> bool:
+    def has_only_main_process(self, descendants: int = 0) -> bool:
         if self._trees.has_no_orphans():
             return True
         with self._trees.lock:
-            return self._members().keys() <= {self.main_pid} and not self._trees.unattributed_orphans()
+            others = self._members().keys() - {self.main_pid}
+            return len(others) <= descendants and not self._trees.unattributed_orphans()
 
     def mark_idle(self) -> bool:
         with self._trees.lock:

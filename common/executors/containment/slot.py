@@ -84,9 +84,10 @@ class CgroupSlot:
         """Return whether it has live processes. Zombies don't count."""
         return b"populated 1" in os.pread(self.events_fd, 256, 0)
 
-    def has_only(self, pid: int) -> bool:
-        """Return whether this is its only process. It must have no subgroups, each of which counts as a link."""
-        return os.pread(self._procs_fd, 64, 0) == b"%d\n" % pid and os.fstat(self.directory_fd).st_nlink <= 2
+    def has_only(self, pid: int, others: int) -> bool:
+        """Return whether it has only this process and so many others, and no subgroups. Each of those is a link."""
+        pids = os.pread(self._procs_fd, 64, 0).split()
+        return len(pids) == 1 + others and b"%d" % pid in pids and os.fstat(self.directory_fd).st_nlink <= 2
 
     def pids(self) -> set[int]:
         """Return its live processes, without those in subgroups."""

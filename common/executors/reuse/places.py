@@ -2,15 +2,21 @@
 
 import os
 import tempfile
-from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from common.domain.task import Task, TaskSpec
 from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.progress.files import PROGRESS_FILE_NAME
 from common.executors.user import TaskUser
 
 _PASS_THROUGH = 0o711
+
+
+def secret_files(spec: TaskSpec) -> dict[str, str]:
+    """Return the paths of an attempt's secret files, by their variables."""
+    return {name: spec.env[name] for name in spec.secret_files if name in spec.env}
 
 
 class WorkerPlaces:
@@ -36,16 +42,20 @@ class WorkerPlaces:
             self.remove()
             raise
 
-    def link_of(self, variable: str) -> str:
-        """Return the path at which each call finds the secret file of this variable."""
-        return f"{self._links}/{variable}"
+    def for_start(self, task: Task) -> Task:
+        """Return the worker's first task with the paths that all its calls share."""
+        links = {name: f"{self._links}/{name}" for name in secret_files(task.spec)}
+        spec = task.spec.model_copy(update={"env": {**task.spec.env, **links}})
+        return replace(task, spec=spec, paths=replace(task.paths, files=task.paths.files and self.files))
 
-    def link(self, files: Mapping[str, str]) -> None:
-        """Point the links to these files, by their variables."""
-        for variable, path in files.items():
-            link = Path(self.link_of(variable))
+    def receive(self, task: Task, needs: str | None) -> tuple[Task, str | None]:
+        """Give the worker the files of a call. Returns its task and its $TASK_NEEDS as the worker sees them."""
+        self.borrow_files(task.paths.files)
+        for variable, path in secret_files(task.spec).items():
+            link = Path(self._links, variable)
             link.unlink(missing_ok=True)
             link.symlink_to(path)
+        return task, needs
 
     def borrow_files(self, directory: str) -> None:
         """Move an attempt's copy of its files, if it has one, to `files`. A link would not do: modules resolve it."""
@@ -53,23 +63,27 @@ class WorkerPlaces:
             Path(directory).rename(self.files)
             self._borrowed_from = directory
 
-    def return_files(self) -> None:
-        """Move that copy back, unless the call has deleted it."""
+    def return_files(self) -> str:
+        """Move that copy back, unless the call has deleted it. Returns why results of the call are lost, or ''."""
         if self._borrowed_from:
             with suppress(OSError):
                 Path(self.files).rename(self._borrowed_from)
             remove_directory(self.files)
             self._borrowed_from = ""
+        return ""
 
     def empty(self, *, progress: bool = False) -> bool:
         """Replace the private directory, or that for `progress`, by an empty one. Returns whether it could."""
         directory = self._for_progress if progress else self.private
-        remove_directory(directory)
         try:
-            self._create(directory)
+            self._renew(directory)
         except OSError:
             return False
         return True
+
+    def _renew(self, directory: str) -> None:
+        remove_directory(directory)
+        self._create(directory)
 
     def _create(self, directory: str) -> None:
         os.mkdir(directory, 0o700)  # noqa: PTH102

@@ -23,7 +23,7 @@ from common.executors.observed import check_killed_programs
 from common.executors.outcomes import explained, read_outcome
 from common.executors.progress.files import exists
 from common.executors.reuse.pool import WorkerPool
-from common.executors.reuse.starter import StartedWorker, WorkerStarter, call_variables, secret_files, sharing_key
+from common.executors.reuse.starter import StartedWorker, WorkerStarter, call_variables, sharing_key
 from common.executors.reuse.worker import NEVER, NO_ANSWER, Answer, NotBegun
 from common.executors.warm.interpreter import InterpreterSpec
 from common.executors.warm.worker import OUTDATED, READY, SPENT
@@ -38,7 +38,8 @@ class _Call:
     task: Task
     cancelled: Cancellation
     output: Output
-    key: Hashable
+    key: Hashable | None
+    """None if no other call may get its worker."""
     needs: str | None
 
 
@@ -48,10 +49,13 @@ class WorkerRunner:
     def __init__(self, context: ExecutorContext, recipe: InterpreterSpec, commands: CommandRunner) -> None:
         self._context, self._commands = context, commands
         self._starter = WorkerStarter(context, recipe, commands)
-        self._pool = WorkerPool[StartedWorker](context.reuse.workers, context.reuse.idle, self._end_idle)
+        self._uid = context.user.uid if context.user else None
+        pool = WorkerPool[StartedWorker](context.reuse.workers, context.reuse.idle, self._end_idle)
+        self._pool = context.worker_pools.setdefault(self._uid, pool)
 
     def close(self) -> None:
-        """End the idle workers now, and the others after their calls."""
+        """End the user's idle workers now, and the others after their calls."""
+        self._context.worker_pools.pop(self._uid, None)
         self._pool.close()
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
@@ -59,7 +63,7 @@ class WorkerRunner:
         if refused := self._commands.chown_to_task_user(task.paths.files):
             return refused
         try:
-            key = sharing_key(task.spec)
+            key = self._key(task)
             needs, incomplete = self._commands.write_needs(task, cancelled)
         except OSError as error:
             return machine_failure(error)
@@ -73,10 +77,21 @@ class WorkerRunner:
         finally:
             remove_directory(needs)
 
+    def _key(self, task: Task) -> Hashable | None:
+        """The pool also has the workers of the user's other runners, which have other sandboxes or none."""
+        if not self._context.sandbox:
+            return self._starter, sharing_key(task.spec)
+        if not task.reuse_group:
+            return None
+        return self._starter, task.reuse_group, task.guest, task.trusted, sharing_key(task.spec)
+
     def _run(self, call: _Call) -> Result:
         while not call.cancelled.is_set():
             if worker := self._pool.take(call.key):
                 worker.process.process_group.mark_busy()
+                if not worker.is_current():
+                    self._retire(worker, call, "a file that its sandbox shows has been added or replaced")
+                    continue
             elif isinstance(started := self._start(call), Result):
                 return started
             else:
@@ -99,23 +114,14 @@ class WorkerRunner:
         task, began = call.task, time.monotonic()
         spec, used = task.spec, bool(worker.calls)
         mark = f"TASK_ID={task.task_id}\0TASK_ATTEMPT={task.attempt}".encode()
-        request = (
-            spec.content,
-            spec.args,
-            spec.kwargs,
-            spec.encoded,
-            spec.retry_on,
-            call_variables(task, call.needs),
-            mark,
-        )
         worker.calls += 1
         may_have_begun = False
         try:
-            worker.places.borrow_files(task.paths.files)
-            self._context.progress.open(task, worker.places.progress, self._context.user)
+            received, needs = worker.places.receive(task, call.needs)
+            self._context.progress.open(received, worker.places.progress, self._context.user)
             worker.task = task
-            if spec.secret_files:
-                worker.places.link(secret_files(spec))
+            variables = call_variables(received, needs)
+            request = (spec.content, spec.args, spec.kwargs, spec.encoded, spec.retry_on, variables, mark)
             may_have_begun = True
             answer = worker.process.call(request, began + spec.timeout, call.cancelled, call.output)
         except NotBegun:
@@ -131,7 +137,7 @@ class WorkerRunner:
             worker.places.return_files()
             self._retire(worker, call, answer.why)
             return None if used else failure(Reason.AGENT_ERROR, f"its worker can't run it: {answer.why[:200]}")
-        if answer.state in (READY, SPENT) and worker.process.process_group.has_only_main_process():
+        if answer.state in (READY, SPENT) and worker.is_alone():
             return self._answered(worker, call, answer)
         return self._end_with_call(worker, call, answer, began)
 
@@ -162,18 +168,22 @@ class WorkerRunner:
         failed = exit_result(1, process_group.describe_limits_reached()) if "code" in outcome or not outcome else None
         why = self._why_not_kept(worker, call, answer, has_progress=self._close_progress(worker))
         proof = _proof(process_group.tracking_method, certain=process_group.mark_idle())
-        worker.places.return_files()
-        if why or not self._pool.give_back(call.key, worker):
+        lost = worker.places.return_files()
+        if why or lost or not self._pool.give_back(call.key, worker):
             process_group.mark_busy()
-            self._retire(worker, call, why or "the agent keeps no more idle workers")
+            self._retire(worker, call, why or lost or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
         result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
-        return explained(result, outcome) if answer.report else result
+        if answer.report:
+            result = explained(result, outcome)
+        return result.incomplete(lost) if lost else result
 
     def _why_not_kept(self, worker: StartedWorker, call: _Call, answer: Answer, *, has_progress: bool) -> str:
         if answer.state != READY:
             return answer.why
+        if call.key is None:
+            return "the server has not said who has submitted its call"
         if worker.calls >= self._context.reuse.calls:
             return f"it has run {worker.calls} calls"
         if call.cancelled.is_set():
@@ -208,8 +218,15 @@ class WorkerRunner:
         self, worker: StartedWorker, cancelled: Cancellation, output: Output, waited: float = 0.0, **changes: object
     ) -> Result:
         try:
-            return worker.process.run_to_end(cancelled, output, waited, **changes)
+            result = worker.process.run_to_end(cancelled, output, waited, **changes)
+            if worker.sandbox:
+                result = worker.sandbox.explain(result)
+            self._close_progress(worker)
+            lost = worker.places.return_files()
+            return result.incomplete(lost) if lost else result
         finally:
+            if worker.sandbox:
+                worker.sandbox.close()
             self._close_progress(worker)
             worker.places.remove()
             self._pool.remove()

@@ -1,8 +1,10 @@
 """WorkerStarter: starts a worker for a task, and decides which tasks can share one."""
 
+import errno
 import os
 import secrets
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from pathlib import Path
@@ -15,15 +17,17 @@ from common.executors.containment.process_group import LimitNotEnforceable
 from common.executors.context import ExecutorContext
 from common.executors.failures import limit_failure, machine_failure, spawn_failure
 from common.executors.outcomes import largest_value
-from common.executors.reuse.places import WorkerPlaces
+from common.executors.reuse.places import WorkerPlaces, secret_files
+from common.executors.reuse.sandbox_places import ARTIFACTS, SandboxPlaces
 from common.executors.reuse.worker import Worker
+from common.executors.spawn import Command, PreparedSandbox, Start, spawn
 from common.executors.task_files import environment_python, import_roots
-from common.executors.warm.interpreter import InterpreterSpec, program_for
+from common.executors.warm.interpreter import InterpreterSpec, program_for, with_program
 from common.executors.warm.protocol import ROOM
 from common.executors.warm.requests import needs_new_python
 from common.features.stage5.jobs.job_run import RUN_VARIABLES
 
-_ADDED_TO_ENV = ("TASK_ARTIFACTS", "TASK_SCHEDULED_AT", "TASK_SHARD", "TASK_API_TOKEN")
+_ADDED_TO_ENV = (ARTIFACTS, "TASK_SCHEDULED_AT", "TASK_SHARD", "TASK_API_TOKEN")
 """The variables that dts itself adds to `env`, with another value for each attempt, run or shard."""
 WORKER = "TASK_WORKER"
 """The variable that identifies a worker and its descendants."""
@@ -45,9 +49,16 @@ class StartedWorker:
 
     process: Worker
     places: WorkerPlaces
+    sandbox: PreparedSandbox | None = None
+    is_current: Callable[[], bool] = lambda: True
+    """Returns whether its sandbox still shows the files that the machine has."""
     calls: int = 0
     task: Task | None = None
     """The attempt that has its file for progress."""
+
+    def is_alone(self) -> bool:
+        """Return whether its calls have left no process."""
+        return self.process.process_group.has_only_main_process(self.sandbox.own_processes if self.sandbox else 0)
 
 
 def sharing_key(spec: TaskSpec) -> Hashable:
@@ -71,11 +82,6 @@ def sharing_key(spec: TaskSpec) -> Hashable:
         *spec.secrets.items(),
         *spec.secret_files.items(),
     )
-
-
-def secret_files(spec: TaskSpec) -> dict[str, str]:
-    """Return the paths of an attempt's secret files, by their variables."""
-    return {name: spec.env[name] for name in spec.secret_files if name in spec.env}
 
 
 def call_variables(task: Task, needs: str | None) -> dict[bytes, bytes | None]:
@@ -107,6 +113,8 @@ class WorkerStarter:
         self._path = [os.path.abspath(entry) for entry in path.split(":") if entry]  # noqa: PTH100
         self._python = os.path.abspath(recipe.python) if "/" in recipe.python else recipe.python  # noqa: PTH100
         self._inherited = inherited_environment(context)
+        self._lasting_thread = ThreadPoolExecutor(1, "start-workers")
+        """A sandbox ends with the thread that has started it, and that of a call may end before the worker."""
 
     def start(self, task: Task) -> StartedWorker | Result:
         """Return a worker for this task, or the task's failure."""
@@ -114,43 +122,72 @@ class WorkerStarter:
             return refused
         try:
             program = program_for(self._context.user)
-            places = WorkerPlaces(self._context.work_dir, self._context.user, links=bool(task.spec.secret_files))
+            places = self._new_places(task)
         except OSError as error:
             return machine_failure(error)
-        argv = [environment_python(task.spec) or self._python, "-u", "-X", "utf8", program, "worker"]
-        started = self._start(task, argv, places)
+        started = self._start(task, program, places)
         if isinstance(started, Result):
             places.remove()
-            return started
-        return StartedWorker(started, places)
+        return started
 
-    def _start(self, task: Task, argv: list[str], places: WorkerPlaces) -> Worker | Result:
-        if files := task.paths.files:
-            task = replace(task, paths=replace(task.paths, files=places.files))
+    def _new_places(self, task: Task) -> WorkerPlaces:
+        if self._context.sandbox:
+            return SandboxPlaces(self._context.work_dir, self._context.user)
+        return WorkerPlaces(self._context.work_dir, self._context.user, links=bool(task.spec.secret_files))
+
+    def _start(self, task: Task, program: str, places: WorkerPlaces) -> StartedWorker | Result:
+        try:
+            places.borrow_files(task.paths.files)
+        except OSError as error:
+            return machine_failure(error)
+        task = places.for_start(task)
+        argv = [environment_python(task.spec) or self._python, "-u", "-X", "utf8", program, "worker"]
         command = self._commands.build_command(task, argv, places.private, places.progress)
         mark = {"DTS_BOOT": task.boot, WORKER: secrets.token_hex(8)}
-        links = {name: places.link_of(name) for name in secret_files(task.spec)}
-        env = {name: value for name, value in {**command.env, **links, **mark}.items() if name not in _OF_A_CALL}
+        env = {name: value for name, value in {**command.env, **mark}.items() if name not in _OF_A_CALL}
+        settings = self._settings(task, command.cwd, env, places)
+        command = replace(command, env={**self._first_environment(task, env), **mark}, mark=mark)
+        if not (sandbox := command.sandbox):
+            process = self._spawn(command, settings, spawn)
+            return process if isinstance(process, Result) else StartedWorker(process, places)
+        paths = with_program(command.paths, program, [self._directory(task), *self._search_path(task)])
+        is_current = sandbox.watch(paths)
+        if isinstance(prepared := sandbox.prepare(replace(command, paths=paths)), Result):
+            return prepared
         try:
-            places.borrow_files(files)
-            process_group = self._context.enclosures.create_group(mark, command.limits)
+            process = self._lasting_thread.submit(self._spawn, prepared.command, settings, prepared.start).result()
+        except RuntimeError as error:
+            process = machine_failure(OSError(errno.EAGAIN, str(error)))
+        if isinstance(process, Result):
+            prepared.close()
+            return process
+        return StartedWorker(process, places, prepared, is_current)
+
+    def _spawn(self, command: Command, settings: dict[str, object], start: Start) -> Worker | Result:
+        try:
+            process_group = self._context.enclosures.create_group(command.mark, command.limits)
         except LimitNotEnforceable as error:
             return limit_failure(error)
         except OSError as error:
             return machine_failure(error)
         try:
-            first = replace(command, env={**self._first_environment(task, env), **mark})
-            return Worker(first, process_group, self._settings(task, command.cwd, env, places))
+            return Worker(command, process_group, settings, start)
         except (OSError, ValueError) as error:
             process_group.release()
             return spawn_failure(command, error)
 
+    def _directory(self, task: Task) -> str:
+        """Return the agent's directory, if the task's modules come from there."""
+        return "" if task.paths.files else self._recipe.directory
+
+    def _search_path(self, task: Task) -> list[str]:
+        """Return the agent's PYTHONPATH, if it applies to the task."""
+        return [] if task.spec.dependencies else self._path
+
     def _first_environment(self, task: Task, env: Mapping[str, str]) -> dict[str, str]:
         """Return the variables with which Python starts. /proc shows them, so the task's are left out if possible."""
         first = env if needs_new_python(task.spec.env) else {**self._inherited, "HOME": env["HOME"]}
-        path = ":".join(
-            filter(None, [task.spec.env.get("PYTHONPATH"), *([] if task.spec.dependencies else self._path)])
-        )
+        path = ":".join(filter(None, [task.spec.env.get("PYTHONPATH"), *self._search_path(task)]))
         return {**first, "PYTHONPATH": path, ROOM: self._recipe.env[ROOM]}
 
     def _settings(self, task: Task, cwd: str, env: Mapping[str, str], places: WorkerPlaces) -> dict[str, object]:
@@ -160,7 +197,8 @@ class WorkerStarter:
             "own": {as_bytes(name): as_bytes(env[name]) for name in task.spec.env if name in env},
             "cwd": cwd,
             "private": places.private,
-            "directory": "" if task.paths.files else self._recipe.directory,
+            "directory": self._directory(task),
+            "temporary": list(self._context.sandbox.temporary) if self._context.sandbox else [],
             "roots": import_roots(task),
             "preload": [] if task.paths.files else list(self._context.preload),
             "most": largest_value(task.spec),

@@ -7,17 +7,15 @@ import math
 import os
 import select
 import socket
-import subprocess
 import time
 from dataclasses import replace
-from functools import partial
 from typing import Any, NamedTuple
 
 from common.contracts import Cancellation, Output
 from common.domain.result import LARGEST_VALUE, Result
 from common.executors.containment.process_group import ProcessGroup
 from common.executors.process import run_started
-from common.executors.spawn import Command, Spawned, StartedProcess, open_exit_fd, start_in_group
+from common.executors.spawn import Command, Start, StartedProcess, open_exit_fd, start_in_group
 from common.executors.warm.worker import OUTDATED
 
 _CHUNK = 65536
@@ -69,7 +67,7 @@ class Worker:
     Raises OSError or ValueError if it can't start. After that, `run_to_end` must be called once.
     """
 
-    def __init__(self, command: Command, process_group: ProcessGroup, settings: dict[str, Any]) -> None:
+    def __init__(self, command: Command, process_group: ProcessGroup, settings: dict[str, Any], start: Start) -> None:
         self.process_group = process_group
         self._command = command
         self._longest = _LONGEST_ANSWER + settings["most"]
@@ -77,7 +75,9 @@ class Worker:
         self._control, theirs = socket.socketpair()
         try:
             with theirs:
-                self._reading, self._process = start_in_group(command, process_group, partial(_spawn, theirs.fileno()))
+                number = theirs.fileno()
+                given = replace(command, argv=[*command.argv, str(number)], descriptors=(*command.descriptors, number))
+                self._reading, self._process = start_in_group(given, process_group, start)
         except (OSError, ValueError):
             self._control.close()
             raise
@@ -195,10 +195,3 @@ def _capacity(pipe: int) -> int:
 def _message(value: object) -> bytes:
     data = marshal.dumps(value, 2)  # type: ignore[arg-type]
     return len(data).to_bytes(4, "little") + data
-
-
-def _spawn(control: int, command: Command, output: int) -> Spawned:
-    popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
-    streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
-    argv = [*command.argv, str(control)]
-    return Spawned(popen(argv, cwd=command.cwd, env=command.env, pass_fds=[control], start_new_session=True, **streams))

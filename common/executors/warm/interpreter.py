@@ -7,14 +7,15 @@ import select
 import socket
 import subprocess
 import threading
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from common.executors.containment.process_group import PausedProcess
 from common.executors.containment.processes import read_process
 from common.executors.user import TaskUser
+from common.features.task_hooks import AttemptPaths
 
 PROGRAM = str(Path(__file__).with_name("start.py"))
 CLIENT_FILES = [
@@ -213,6 +214,13 @@ class ForkedProcess(PausedProcess):
 def program_for(user: TaskUser | None) -> str:
     """Return the path of start.py that this user can read. Raises OSError."""
     return str(user.readable(Path(PROGRAM).parent, *CLIENT_FILES) / Path(PROGRAM).name) if user else PROGRAM
+
+
+def with_program(paths: AttemptPaths, program: str, searched: Iterable[str]) -> AttemptPaths:
+    """Add what a sandbox must show to run `program`, which imports modules from the `searched` directories."""
+    # A copy for another user contains the client's files.
+    client = [str(CLIENT_FILES[0].parent)] if program == PROGRAM else []
+    return replace(paths.reading(str(Path(program).parent), *client), modules=tuple(filter(None, searched)))
 
 
 def _seen(path: str) -> list[int]:

@@ -30,7 +30,15 @@ from .program import set_variables
 from .protocol import NOT_REPORTED
 from .running import find_function, outcome_of
 from .values import to_json
-from .worker_checks import LoadedCode, MemoryGrowth, PrivateDirectory, has_children, other_threads
+from .worker_checks import (
+    LoadedCode,
+    MemoryGrowth,
+    PrivateDirectory,
+    has_children,
+    has_files,
+    has_neighbours,
+    other_threads,
+)
 from .worker_loop import SharedLoop
 from .worker_state import Descriptors, ProcessSettings, Variables
 
@@ -43,7 +51,7 @@ READY = "ready"
 SPENT = "spent"
 """The call has ended, but the worker must be replaced."""
 ENDING = "ending"
-"""The function has left something running. So the worker ends, and the call only with it."""
+"""The function has left something running, or files in the /tmp of its sandbox. So the call ends with the worker."""
 OUTDATED = "outdated"
 """The call has not begun, and needs a new worker."""
 
@@ -56,7 +64,10 @@ class Worker:
         self._descriptors = Descriptors(control)
         self._variables = Variables(settings["env"])
         self._code = LoadedCode(settings["roots"])
-        self._memory = MemoryGrowth(settings["growth"], settings["memory"])
+        self._temporary: list[str] = settings["temporary"]
+        """In a sandbox: its folders like /tmp, which are in memory and vanish with it. Outside there are none."""
+        in_memory = [*self._temporary, "/dev/shm"] if self._temporary else []  # noqa: S108
+        self._memory = MemoryGrowth(settings["growth"], settings["memory"], in_memory)
         self._private = PrivateDirectory(settings["private"])
         self._loop = SharedLoop()
         self._functions: set[str] = set()
@@ -86,7 +97,7 @@ class Worker:
         returned = outcome.pop("returned", "")
         about = outcome if returned else {**outcome, "code": self._exit_code}
         report = to_json(about) if about else ""
-        if why := left or ("" if returned or outcome else "the function called sys.exit"):
+        if why := left or self._left_files() or ("" if returned or outcome else "the function called sys.exit"):
             self._answer(ENDING, why, report=report, returned=returned)
             end_call(self._exit_code)
         self._descriptors.end()
@@ -137,9 +148,13 @@ class Worker:
             end_call(NOT_REPORTED if lost else self._exit_code)
 
     def _left_running(self) -> str:
-        if has_children():
+        if has_children() or (self._temporary and has_neighbours()):
             return "the call left a process running"
         return "" if other_threads() <= self._threads else "the call left a thread running"
+
+    def _left_files(self) -> str:
+        """The sandbox reports such files when it ends. So it must end with the call that has left them."""
+        return next((f"the call left files in {folder}" for folder in self._temporary if has_files(folder)), "")
 
     def _reset(self, *, first: bool, flushed: bool) -> str:
         """Undo what the call has changed. Returns why the worker must be replaced instead, or ''."""

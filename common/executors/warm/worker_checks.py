@@ -55,9 +55,13 @@ class LoadedCode:
 
 
 class MemoryGrowth:
-    """Measures how the resident memory grows. `most` and `limit`, that of the control group, are in bytes."""
+    """Measures how the resident memory grows. `most` and `limit`, that of the control group, are in bytes.
 
-    def __init__(self, most: int, limit: int | None) -> None:
+    `mounts` are file systems in memory that only this process has. Their contents count too.
+    """
+
+    def __init__(self, most: int, limit: int | None, mounts: list[str]) -> None:
+        self._mounts = mounts
         self._most, self._limit, self._page = most, limit, os.sysconf("SC_PAGE_SIZE")
         self._file = os.open("/proc/self/statm", os.O_RDONLY)
         self._usual = self._last = 0
@@ -66,6 +70,7 @@ class MemoryGrowth:
         """Measure after a call. Growth is `expected` in the first call of a function, which loads what it needs."""
         try:
             now = int(os.pread(self._file, 100, 0).split()[1]) * self._page
+            now += sum((seen.f_blocks - seen.f_bfree) * seen.f_frsize for seen in map(os.statvfs, self._mounts))
         except (OSError, ValueError, IndexError):
             return True
         if expected:
@@ -104,12 +109,40 @@ class PrivateDirectory:
         return seen.st_mode, seen.st_ino, seen.st_mtime_ns, seen.st_ctime_ns
 
 
+def has_files(folder: str) -> bool:
+    """Return whether there is a file in or below a folder, except caches and those of other file systems."""
+    try:
+        device, folders = os.stat(folder).st_dev, [folder]
+        while folders:
+            with os.scandir(folders.pop()) as entries:
+                for entry in entries:
+                    is_cache = entry.name.startswith(".") or entry.name == "__pycache__"
+                    if is_cache or entry.stat(follow_symlinks=False).st_dev != device:
+                        continue
+                    if entry.is_file(follow_symlinks=False):
+                        return True
+                    if entry.is_dir(follow_symlinks=False):
+                        folders.append(entry.path)
+    except OSError:
+        return True
+    return False
+
+
 def has_children() -> bool:
     """Return whether this process has a live child. Reaps the others."""
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass
     except ChildProcessError:
+        return False
+    return True
+
+
+def has_neighbours() -> bool:
+    """In a sandbox: return whether it has a process beside this one and its pid 1, which adopts the orphans."""
+    try:
+        os.kill(-1, 0)
+    except ProcessLookupError:
         return False
     return True
 

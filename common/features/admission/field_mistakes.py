@@ -87,8 +87,6 @@ def slower_rates(tasks: Mapping[Path, TaskSpec], fastest: Mapping[str, str]) -> 
 
 def _overruled_fields(path: Path, task: TaskSpec) -> Iterator[Mistake]:
     on_each = getattr(task, "on_each", False)
-    if task.reuse and task.sandbox:
-        yield no_effect((*path, "reuse"), "sandbox: true")
     if task.script_encoding and (task.type == CALL or isinstance(task.content, list)):
         yield no_effect((*path, "scriptEncoding"), "type: CALL" if task.type == CALL else "content: [...]")
     if task.strategy and on_each:

@@ -54,10 +54,11 @@ def scheduled_run(
 
     A caller that knows the schedule's `project` saves a round trip.
     """
+    trust = replace(due.trust, schedule=f"{due.schedule_id}:{schedule.digest()}")
     if schedule.jobs:
-        run = stage5.JOBS.target(store).scheduled_run(schedule, due.schedule_id, turn, due.trust)
+        run = stage5.JOBS.target(store).scheduled_run(schedule, due.schedule_id, turn, trust)
     else:
-        run = build_run(schedule, due.schedule_id, turn).with_trust(due.trust)
+        run = build_run(schedule, due.schedule_id, turn).with_trust(trust)
     run = run.in_project(project or read_project_of(store.redis, store.keys, due.schedule_id))
     try:
         return admit_run(store, run, way)

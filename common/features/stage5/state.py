@@ -29,6 +29,8 @@ class Stage5State:
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
     run_variables: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
     """TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
+    reuse_group: str = field(default="", repr=False, compare=False)
+    """Calls in a sandbox share a worker only if this is equal and not empty. Agents get it like `run_variables`."""
     granted_needs: GrantedNeeds | None = field(default=None, repr=False, compare=False)
     """Only joined agents get this, with the permission to start, and only if the results are small."""
     paths: AttemptPaths = field(default=NO_PATHS, compare=False, repr=False)

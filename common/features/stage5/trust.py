@@ -32,6 +32,10 @@ SUBTASK = "subtask"
 """The field of a hash that has `Trust.is_subtask`, and the only kind of task that a stopping agent may still take."""
 ORIGIN = "jobOrigin"
 """The field of a hash that has `Trust.origin`."""
+SOURCE = "submittedFrom"
+"""The field of a workflow, or of a task with `reuse`, that identifies the token or schedule that has created it."""
+REUSE_GROUP = "reuseGroup"
+"""The field of a grant that has `Task.reuse_group`. It is never stored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +76,8 @@ class Trust:
     """Whether another task has submitted it, or its workflow."""
     uses_progress: bool = False
     """Whether its command names $TASK_PROGRESS, or an attempt has written to that file."""
+    schedule: str = ""
+    """Only for the new run of a schedule: identifies that schedule with its present definition."""
 
     def also_by(self, authors: Iterable[str]) -> "Trust":
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
@@ -96,9 +102,14 @@ class Trust:
             fields += [ORIGIN, self.origin]
         return fields
 
+    def source_fields(self) -> list[str]:
+        """Return the name and value of the field SOURCE for new work, or nothing if its source is unknown."""
+        source = self.schedule or caller.get().token_id
+        return [SOURCE, source] if source else []
+
     def workflow_fields(self) -> list[str]:
         """Return the names and values for the hash of a workflow."""
-        fields = self.task_fields(needs=False)
+        fields = self.task_fields(needs=False) + self.source_fields()
         if self.written_by:
             fields += ["writtenBy", json.dumps(self.written_by)]
         return fields

@@ -9,26 +9,26 @@ import math
 import os
 import shutil
 import subprocess
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import filterfalse
 
 from common.contracts import Cancellation, Output
 from common.domain.result import Reason, Result, failure
 from common.executors.containment.background import parse_process, unfinished_programs
-from common.executors.containment.process_group import ProcessGroups
+from common.executors.containment.process_group import PausedProcess, ProcessGroups
 from common.executors.failures import machine_failure, spawn_failure
 from common.executors.launch.launcher import join_with_nulls
 from common.executors.process import run_process
-from common.executors.spawn import Command, NoSandbox, spawn
+from common.executors.spawn import Command, NoSandbox, Process, spawn
 from common.executors.user import TaskUser
 from common.executors.warm.requests import private_file
 from common.features.stage5.attempt_paths import AttemptPaths
 from stage5_ops.agents.sandbox.mounts import PRIVATE, Mounts
 from stage5_ops.agents.sandbox.paths import SYSTEM
 from stage5_ops.agents.sandbox.python import Installation, modules_in
+from stage5_ops.agents.sandbox.watch import MountWatch
 from stage5_ops.agents.users.account import ANSWER_WITHIN
 from stage5_ops.base.image import in_image
 
@@ -42,7 +42,8 @@ _PAUSE = 0.05
 _INIT = (
     'exec 2>/dev/null; (exec "$@" 2>&1 </dev/null); code=$? left={pauses}; '
     "while kill -0 -1 && [ $((left -= 1)) -ge 0 ]; do /bin/sleep {pause}; done; "
-    "command -p find {private} -xdev -name '.*' -prune -o -type f -print0 >&0; printf '\\0' >&0; "
+    "command -p find {private} -xdev -name '.*' -prune -o -name __pycache__ -prune -o -type f -print0 >&0; "
+    "printf '\\0' >&0; "
     "[ $left -lt 0 ] && for process in /proc/[0-9]*; do "
     r"/bin/cat $process/stat $process/cmdline; printf '\0\n\0' || break; done >&0; exit $code"
 )
@@ -80,7 +81,17 @@ class Bubblewrap:
     shown: Sequence[str]
     hidden: Sequence[str]
 
+    @property
+    def temporary(self) -> Sequence[str]:
+        return PRIVATE
+
     def run(self, command: Command, cancelled: Cancellation, output: Output, process_groups: ProcessGroups) -> Result:
+        if isinstance(prepared := self.prepare(command), Result):
+            return prepared
+        with closing(prepared):
+            return prepared.explain(run_process(prepared.command, cancelled, output, process_groups, prepared.start))
+
+    def prepare(self, command: Command) -> "_Prepared | Result":
         with ExitStack() as files:
             try:
                 mounts = self._mounts(command.user, command.paths)
@@ -98,16 +109,11 @@ class Bubblewrap:
             except OSError as error:
                 return machine_failure(error)
             outer = self._outer(command, options.fileno(), status.fileno())
-            result = run_process(outer, cancelled, output, process_groups, partial(spawn, stdin=writing))
-            files_left, programs = _read_leftovers(reading)
-            result = replace(result, left_files=tuple(filterfalse(mounts.is_shown, files_left)))
-            if programs:
-                result = replace(result, killed_programs=programs)
-            began = b'"exit-code"' in os.pread(status.fileno(), 4096, 0)
-        if result.reason is Reason.EXIT_CODE and result.exit_code == 1 and not began:
-            problem = "the sandbox could not start; the output has the message of bubblewrap. See `dts docs sandbox`"
-            return replace(failure(Reason.SPAWN_ERROR, problem), proof=result.proof)
-        return result
+            return _Prepared(outer, mounts, status.fileno(), (reading, writing), files.pop_all().close)
+
+    def watch(self, paths: AttemptPaths) -> Callable[[], bool]:
+        mounted = [*SYSTEM, *self.python.paths, *self.shown, *paths.readable, *self.hidden]
+        return MountWatch(mounted, self._searched(paths)).is_current
 
     def prefix(self, readable: Sequence[str]) -> list[str]:
         """Return the words that start the command after them as pid 1 of a sandbox, with the caller's environment."""
@@ -117,15 +123,18 @@ class Bubblewrap:
     def _mounts(self, user: TaskUser | None, paths: AttemptPaths) -> Mounts:
         mounts = Mounts(user.can_enter if user else _can_enter)
         mounts.show([*SYSTEM, *self.python.paths, *self.shown])
-        if searched := [*self.python.projects, *paths.modules]:
-            hidden = set(map(os.path.realpath, self.hidden))
-            for directory in searched:
-                if os.path.realpath(directory) not in hidden:
-                    mounts.show(modules_in(directory))
+        for directory in self._searched(paths):
+            mounts.show(modules_in(directory))
         mounts.show(paths.readable)
         mounts.hide(self.hidden)
         mounts.show(paths.writable, writable=True)
         return mounts
+
+    def _searched(self, paths: AttemptPaths) -> list[str]:
+        """Return the directories whose modules are shown."""
+        searched = [*self.python.projects, *paths.modules]
+        hidden = set(map(os.path.realpath, self.hidden)) if searched else set()
+        return [directory for directory in searched if os.path.realpath(directory) not in hidden]
 
     def _options(self, command: Command, mounts: Mounts) -> bytes:
         """Return the options that go through a file, because all users can see the arguments of a process."""
@@ -149,6 +158,56 @@ class Bubblewrap:
             sandbox=None,
             only_waits=True,
         )
+
+
+@dataclass(frozen=True, slots=True)
+class _Prepared:
+    """See common.executors.spawn.PreparedSandbox."""
+
+    command: Command
+    mounts: Mounts
+    status: int
+    """The file in which bwrap reports."""
+    leftovers: tuple[int, int]
+    """The two ends of the pipe in which pid 1 reports."""
+    close: Callable[[], None]
+    own_processes: int = 2
+
+    def start(self, command: Command, output: int) -> Process:
+        """Start bwrap, which first reads further options from an empty pipe. So it waits until that is closed."""
+        waiting, begin = os.pipe()
+        try:
+            program, *words = command.argv
+            argv, descriptors = [program, "--args", str(waiting), *words], (*command.descriptors, waiting)
+            waits = replace(command, argv=argv, descriptors=descriptors)
+            return _Waiting(spawn(waits, output, stdin=self.leftovers[1]), begin)
+        except BaseException:
+            os.close(begin)
+            raise
+        finally:
+            os.close(waiting)
+
+    def explain(self, result: Result) -> Result:
+        files_left, programs = _read_leftovers(self.leftovers[0])
+        result = replace(result, left_files=tuple(filterfalse(self.mounts.is_shown, files_left)))
+        if programs:
+            result = replace(result, killed_programs=programs)
+        began = b'"exit-code"' in os.pread(self.status, 4096, 0)
+        if result.reason is Reason.EXIT_CODE and result.exit_code == 1 and not began:
+            problem = "the sandbox could not start; the output has the message of bubblewrap. See `dts docs sandbox`"
+            return replace(failure(Reason.SPAWN_ERROR, problem), proof=result.proof)
+        return result
+
+
+class _Waiting(PausedProcess):
+    """bwrap before its first fork. So all processes of the sandbox inherit its control group and its OOM score."""
+
+    def __init__(self, process: Process, begin: int) -> None:
+        self.pid, self.exited, self.reap = process.pid, process.exited, process.reap
+        self._begin = begin
+
+    def begin(self) -> None:
+        os.close(self._begin)
 
 
 def _read_leftovers(pipe: int) -> tuple[list[str], tuple[str, ...]]:

@@ -3,7 +3,7 @@
 import logging
 import shutil
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -72,9 +72,7 @@ class UserExecutors:
     def close(self) -> None:
         """End the warm interpreters."""
         with self._lock:
-            for executor in self._made.values():
-                if isinstance(executor, (*_PYTHON_TYPES, _NoPython, _SystemCalls)):
-                    executor.close()
+            close_all(self._made.values())
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         executor = self._made.get(task.spec.type) or self._executor(task.spec.type)
@@ -126,6 +124,13 @@ class UserExecutors:
             return _NoPython(scripts, _Refusal(error))
         log.warning("%s, so its PYTHON scripts run with %s. Set DTS_PYTHON to choose another one", problem, system)
         return PythonScriptExecutor(replace(self.context, python=system))
+
+
+def close_all(executors: Iterable[Executor]) -> None:
+    """End the warm interpreters and workers of those executors that have any."""
+    for executor in executors:
+        if isinstance(executor, (UserExecutors, *_PYTHON_TYPES, _NoPython, _SystemCalls)):
+            executor.close()
 
 
 def cant_switch(type_: str, user: str) -> str:

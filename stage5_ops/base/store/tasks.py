@@ -111,6 +111,7 @@ class StoredTask(StoredRun):
     # Only in steps that take their result from an earlier run.
     copied = text_field("copiedParts")
     """Its attempt, and how many parts of the output and artifacts that has copied."""
+    wants_worker = mark_field("reuse")
     reused_from = text_field("reusedFrom")
     """The name of the run in which the command ran."""
     is_waived = mark_field("isWaived")

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from common.features.stage5.manual_waits import decode_waits
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.features.stage5.trust import ORIGIN, SUBTASK
+from common.features.stage5.trust import ORIGIN, SOURCE, SUBTASK
 from common.transports.redis.fields import Field, flag_field, mark_field, number_field, text_field
 
 
@@ -31,6 +31,8 @@ class StoredRun:
     is_stub = mark_field("stub")
     """Whether the run is in the archive, and Redis has only a few of its fields."""
 
+    source = text_field(SOURCE)
+    """The token or schedule that has created it, as an id that means nothing else. A task has it only with `reuse`."""
     submitted_by = text_field("submittedBy")
     subtask = text_field(SUBTASK)
     ancestry = text_field("ancestry")

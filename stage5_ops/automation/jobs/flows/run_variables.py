@@ -1,16 +1,19 @@
 """The part of the start gate that gives a task the variables about its run, like name and link.
 
 They are not stored in `env`, so a copy of the task does not inherit them, and runs still share the workers of `reuse`.
+A task with `reuse` also gets its group here, which depends on the same run.
 """
 
 from collections.abc import Sequence
 
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES
 from common.features.stage5.teams.stored_run import StoredRun
+from common.features.stage5.trust import REUSE_GROUP
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from dts_client.task_rules import UNTYPED_JOB
+from stage5_ops.automation.jobs.flows.reuse_groups import reuse_group
 from stage5_ops.automation.jobs.untyped import untyped_jobs
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_workflows
@@ -19,6 +22,7 @@ from stage5_ops.base.store.tasks import StoredTask, read_tasks
 _FIELDS = (
     *(StoredWorkflow.workflow_id, StoredWorkflow.parent, StoredWorkflow.first_due_start),
     *(StoredRun.job_id, StoredRun.job_number_text, StoredRun.due_start, StoredRun.followed_name),
+    *(StoredRun.source, StoredRun.created_at, StoredRun.job_revision, StoredRun.job_started_by),
 )
 
 
@@ -38,6 +42,8 @@ def add_run_variables(store: TaskStore, console_url: str, hashes: Sequence[dict[
         if task.task_id in untyped:
             variables[UNTYPED_JOB] = untyped[task.task_id]
         fields[GRANTED_VARIABLES] = compact_json(variables)
+        if task.wants_worker:
+            fields[REUSE_GROUP] = reuse_group(task, run)
 
 
 def _variables(variable: str, run: RunRef, name: str, console_url: str) -> dict[str, str]:

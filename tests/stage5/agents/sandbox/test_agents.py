@@ -11,14 +11,13 @@ from dts_client import Client
 from dts_client.errors import InvalidTask
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
+from tests.stage5.agents.sandbox.conftest import ORDINARY
 from tests.stage5.agents.unreachable.agent.test_wait_tasks import DirectAgent
 from tests.stage5.hosting.server.running import ServerProcess, runs
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("root", "bwrap", "user namespaces")]
 
 SANDBOX = {"DTS_USERS": "", "DTS_TASK_USER": ""}
-ORDINARY = ("unshare", "--map-user=4711", "--map-group=4711")
-"""A user without capabilities who owns the files of root, so that the checkout may be in a private folder."""
 
 
 @pytest.fixture(scope="module")

@@ -77,7 +77,6 @@ TASK: list[Warned | Counts] = [
     Counts("notify", "a receiver has its own table"),
     Counts("user", "an agent that does not list the user does not run the task"),
     Refused("reuse", {"reuse": True}, "only CALL", {**CALL, "reuse": True}),
-    Warned("reuse", {**CALL, "reuse": True, "sandbox": True}, "no effect", {**CALL, "sandbox": True}),
     Counts("sandbox", "an agent without a sandbox does not run the task"),
     Refused("dependencies", {"dependencies": "inline"}, "only PYTHON", {}),
     Refused("dependencies", {"dependencies": "project"}, "files", {}),
