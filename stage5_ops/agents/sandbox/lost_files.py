@@ -8,7 +8,8 @@ import re
 from dataclasses import replace
 
 from common.contracts import Cancellation, Executor, Output
-from common.domain.result import Result
+from common.domain.result import Reason, Result
+from common.domain.status import Status
 from common.domain.task import Task
 from stage5_ops.agents.sandbox.mounts import READ_ONLY_HOME
 from stage5_ops.agents.users.executors import with_note
@@ -30,11 +31,11 @@ def run_without_losses(executor: Executor, task: Task, cancelled: Cancellation, 
         return result  # type: ignore[unreachable]
     if watched.has_refused_write:
         return result.incomplete(f"it {_WHY}, and can't write to the machine there; see its output. {_ADVICE}")
-    if result.left_files:
+    if result.left_files and result.status is Status.SUCCESS:
         names = ", ".join(result.left_files[:_MOST_NAMED]) + (", ..." if result.left_files[_MOST_NAMED:] else "")
         scratch = "Put temporary files into $TMPDIR, or set `sandbox: true` if they may be lost"
         return result.incomplete(f"it {_WHY}, and these files were deleted with it: {names}. {_ADVICE}. {scratch}")
-    if result.exit_code:
+    if result.reason is Reason.EXIT_CODE:
         return with_note(result, f"{_WHY}, so it can't change the machine's files, and sees few of them")
     return result
 
