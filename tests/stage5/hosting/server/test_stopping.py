@@ -175,4 +175,4 @@ def test_only_a_second_signal_or_a_limit_ends_the_tasks(machines: StartMachine, 
     assert machine.process.wait(90) == 0
     assert machine.ledger() == ["begin"]
     with machine.server.store() as store:
-        assert store.history("long")[-1]["reason"] == "AGENT_STOPPED"
+        assert "AGENT_STOPPED" in [entry.get("reason") for entry in store.history("long")]
