@@ -11,15 +11,15 @@ import os
 from collections.abc import Callable, Iterable
 from functools import cache
 
+from stage5_ops.agents.users import account
+
 PRIVATE = ("/tmp", "/var/tmp")  # noqa: S108
 """Empty directories in memory, which the task can write to."""
-READ_ONLY_HOME = "/read-only-home"
-"""The home of a task that has not asked for a sandbox. Its name explains the errors of the task's programs."""
-_CACHES = (".cache", ".npm", ".m2", ".gradle")
-"""The only writable directories of that home. Tools like pip and npm need them, and nobody misses their files."""
+READ_ONLY_HOME = f"/{account.READ_ONLY_HOME}"
+"""The home of a task that has not asked for a sandbox."""
 _HOME = [
     option
-    for name in _CACHES
+    for name in account.CACHES
     for option in ("--dir", f"/var/tmp/{name}", "--symlink", f"/var/tmp/{name}", f"{READ_ONLY_HOME}/{name}")  # noqa: S108
 ]
 _READ, _WRITE, _HIDE = "--ro-bind", "--bind", ""

@@ -13,6 +13,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+READ_ONLY_HOME = "read-only-home"
+"""The name of a home in which no file could be kept. It explains the errors of a task's programs."""
+CACHES = (".cache", ".npm", ".m2", ".gradle")
+"""The only writable directories of such a home. Tools like pip and npm need them, and nobody misses their files."""
 ANSWER_WITHIN = 30.0
 """Seconds for a program that tests a right of the user."""
 
@@ -24,11 +28,25 @@ class Account:
     """
 
     def __init__(self, entry: pwd.struct_passwd, work_dir: Path) -> None:
-        self.name, self.uid, self.gid, self.home = entry.pw_name, entry.pw_uid, entry.pw_gid, entry.pw_dir
+        self.name, self.uid, self.gid = entry.pw_name, entry.pw_uid, entry.pw_gid
+        self.has_home = Path(entry.pw_dir).is_dir()
+        self.home = entry.pw_dir if self.has_home else str(work_dir / f"{READ_ONLY_HOME}.{self.uid}")
+        """Without a home of its own, it gets one that is deleted with the boot. So only caches can be written there."""
         self.groups = os.getgrouplist(self.name, self.gid)
         self.ids = struct.pack(f"{3 + len(self.groups)}I", self.uid, self.gid, len(self.groups), *self.groups)
         self._work_dir = work_dir
         self._copying = threading.Lock()
+
+    def prepare_home(self) -> None:
+        """Create the home of an account that has none, unless it is there. Raises OSError."""
+        if self.has_home:
+            return
+        home = Path(self.home)
+        home.mkdir(exist_ok=True)
+        home.chmod(0o755)
+        for name in CACHES:
+            (home / name).mkdir(0o700, exist_ok=True)
+            os.lchown(home / name, self.uid, self.gid)
 
     def popen(self, argv: Sequence[str], *, enter: bool = False, **options: Any) -> subprocess.Popen[bytes]:
         # Popen enters `cwd` before it changes the user, and calls `preexec_fn` afterwards.

@@ -201,11 +201,11 @@ def with_note(result: Result, note: str) -> Result:
 
 
 def _environment(account: Account, agent: Mapping[str, str]) -> dict[str, str]:
-    """Return the agent's environment as this user inherits it. Without a home, HOME is the task's directory."""
+    """Return the agent's environment as this user inherits it."""
     environ = {name: value for name, value in agent.items() if name not in _OF_THE_AGENT}
     # A closed directory in PATH would turn each "not found" into "Permission denied".
     path = [
         folder for folder in agent.get("PATH", "").split(":") if folder.startswith("/") and account.modes_allow(folder)
     ]
-    home = {"HOME": account.home} if Path(account.home).is_dir() else {}
-    return {**environ, **home, "PATH": ":".join(path) or DEFAULT_PATH, "USER": account.name, "LOGNAME": account.name}
+    own = {"HOME": account.home, "USER": account.name, "LOGNAME": account.name}
+    return {**environ, **own, "PATH": ":".join(path) or DEFAULT_PATH}

@@ -103,9 +103,8 @@ class Attempt:
 
 def directories_in(work_dir: Path) -> list[str]:
     """Return the directories of attempts, without empty ones that wait for the next attempt."""
-    return [
-        path.name for path in work_dir.iterdir() if not (path.name.startswith(FREE_PREFIX) and not list(path.iterdir()))
-    ]
+    found = [path for path in work_dir.iterdir() if not path.name.startswith("read-only-home.")]
+    return [path.name for path in found if not (path.name.startswith(FREE_PREFIX) and not list(path.iterdir()))]
 
 
 Start = Callable[..., Attempt]

@@ -43,8 +43,19 @@ def test_a_task_has_all_groups_of_its_user(agent: Agent, monkeypatch: pytest.Mon
         assert other.output("id -Gn", user="daemon") == "daemon mail"
 
 
-def test_without_a_user_or_a_home_it_gets_the_default_and_its_private_directory(agent: Agent) -> None:
-    assert agent.output('touch a; test "$HOME" = "$TMPDIR" && id -un && stat -c "%U %a" .') == "nobody\nnobody 700"
+def test_without_a_user_it_gets_the_default_and_its_private_directory(agent: Agent) -> None:
+    assert agent.output('touch a; id -un && stat -c "%U %a" .') == "nobody\nnobody 700"
+
+
+@pytest.mark.parametrize("script", ["mkdir -p ~/backups", "echo rows > ~/dump.sql", "cd; touch dump.sql"])
+def test_no_file_vanishes_in_the_home_of_an_account_that_has_none(agent: Agent, script: str) -> None:
+    result, output = agent.run(script)
+    assert result.exit_code == 1
+    assert "Permission denied" in output
+
+
+def test_such_an_account_can_still_use_caches(agent: Agent) -> None:
+    assert agent.output("mkdir -p ~/.cache/pip ~/.npm/logs && echo done") == "done"
 
 
 def test_scripts_run_and_can_open_their_standard_streams_again(agent: Agent) -> None:

@@ -46,7 +46,7 @@ def test_the_server_runs_a_task_and_leaves_no_process_when_it_stops(server: Serv
     parts = server.descendants()
     assert server.stop() == 0
     assert not any(map(runs, parts))
-    assert server.log.count("so they can read") == 1
+    assert server.log.count("tasks that no admin wrote can't read") == 1
     assert server.token not in server.log
     assert "/login/link" not in server.log
     assert server.errors == ""
