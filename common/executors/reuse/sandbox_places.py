@@ -53,9 +53,8 @@ class SandboxPlaces(WorkerPlaces):
         self.borrow_files(task.paths.files)
         if needs:
             self._borrow(needs, self._needs)
-        # On a server without an archive, the task's author can set this variable.
-        if (artifacts := task.spec.env.get(ARTIFACTS, "")) in task.paths.writable:
-            self._borrowed[self._artifacts] = artifacts
+        if task.paths.artifacts:
+            self._borrowed[self._artifacts] = task.paths.artifacts
             env = {**task.spec.env, ARTIFACTS: self._artifacts}
             task = replace(task, spec=task.spec.model_copy(update={"env": env}))
         return task, needs and self._needs

@@ -15,6 +15,8 @@ class AttemptPaths:
     """The attempt's copy of its `files`, in the work directory. It is the agent's until a command runs in it."""
     imports: tuple[str, ...] = ()
     """The folders of that copy from which Python imports, like "." and "src". By default, it is only the first."""
+    artifacts: str = ""
+    """$TASK_ARTIFACTS, if no sandbox may see it: the agent moves there what a call leaves in its worker."""
 
     def reading(self, *paths: str) -> "AttemptPaths":
         """Return it with more paths to read."""

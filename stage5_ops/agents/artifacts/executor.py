@@ -10,6 +10,7 @@ from common.domain.task import Task
 from common.executors.directory_pool import Directory, DirectoryPool
 from common.executors.failures import machine_failure
 from common.features.admission.variable_mistakes import relies_on
+from common.features.stage5.attempt_paths import AttemptPaths
 from stage5_ops.agents.artifacts.collector import Collector
 from stage5_ops.agents.artifacts.server import KnownLimits
 from stage5_ops.agents.artifacts.spool import ArtifactSpool
@@ -39,6 +40,12 @@ def _has_value(task: Task) -> bool:
         return False
 
 
+def _with_directory(task: Task, directory: str) -> AttemptPaths:
+    if not task.spec.sandbox:
+        return task.paths
+    return replace(task.paths, artifacts=directory) if task.spec.reuse else task.paths.writing(directory)
+
+
 def _is_closed(result: Result, task: Task) -> bool:
     """Return whether no process of the attempt can have its directory or files open."""
     # A task may have sent them to another sandbox.
@@ -64,7 +71,7 @@ class ArtifactsExecutor:
         except OSError as error:
             return machine_failure(error)
         spec = task.spec.model_copy(update={"env": {**task.spec.env, VARIABLE: directory.path}})
-        paths = task.paths.writing(directory.path) if spec.sandbox else task.paths
+        paths = _with_directory(task, directory.path)
         reusable = False
         try:
             result = self.executor.run(replace(task, spec=spec, paths=paths), cancelled, output)
@@ -73,7 +80,7 @@ class ArtifactsExecutor:
                 return result  # type: ignore[unreachable]
             if not directory.is_unchanged():
                 return self._with_files(result, task, directory)
-            reusable = _is_closed(result, task)
+            reusable = bool(paths.artifacts) or _is_closed(result, task)
             return result
         finally:
             if reusable:
