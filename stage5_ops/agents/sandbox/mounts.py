@@ -5,7 +5,7 @@ a second path that could be forgotten when it is hidden.
 """
 
 # Each attempt uses this, and texts take a fraction of the time of paths.
-# ruff: noqa: PTH100, PTH112, PTH114, PTH115, PTH118, PTH120
+# ruff: noqa: PTH100, PTH112, PTH115, PTH120
 
 import os
 from collections.abc import Callable, Iterable
@@ -34,18 +34,20 @@ class Mounts:
 
     def __init__(self, can_enter: Callable[[str], bool]) -> None:
         self._can_enter = cache(can_enter)
+        # Most paths begin alike.
+        self._link_target = cache(_link_target)
         self._rules: dict[str, str] = {}
         self._links: dict[str, str] = {}
 
     def show(self, paths: Iterable[str], *, writable: bool = False) -> None:
         """Show these files and directories. Those that don't exist are left out."""
         for path in filter(os.path.exists, paths):
-            self._rules[_resolve(path, self._links)] = _WRITE if writable else _READ
+            self._rules[self._resolve(path, self._links)] = _WRITE if writable else _READ
 
     def hide(self, paths: Iterable[str]) -> None:
         """Hide these files and directories, also if they are in one that is shown."""
         for path in filter(os.path.exists, paths):
-            self._rules[_resolve(path, {})] = _HIDE
+            self._rules[self._resolve(path, {})] = _HIDE
 
     def has(self, directory: str) -> bool:
         """Return whether a task can work in this directory."""
@@ -81,20 +83,32 @@ class Mounts:
                 options += ["--symlink", target, path]
         return [*options, *read_only]
 
+    def _resolve(self, path: str, links: dict[str, str]) -> str:
+        """Return the real path, and add the links on the way to `links`."""
+        real, names, followed = "", os.path.abspath(path).split("/"), 0
+        while names:
+            name = names.pop(0)
+            step = f"{real}/{name}"
+            if name in ("", "."):
+                continue
+            if name == "..":
+                real = real.rpartition("/")[0]
+            elif followed < _MOST_LINKS and (target := self._link_target(step)):
+                links[step] = target
+                real, names, followed = "" if target.startswith("/") else real, target.split("/") + names, followed + 1
+            else:
+                real = step
+        return real or "/"
+
     def _rule_for(self, path: str) -> str:
         while path and path not in self._rules:
             path = path.rpartition("/")[0]
         return _HIDE if path in ("", "/") else self._rules[path]
 
 
-def _resolve(path: str, links: dict[str, str]) -> str:
-    """Return the real path, and add the links on the way to `links`."""
-    real, names, followed = "/", os.path.abspath(path).split("/"), 0
-    while names:
-        step = os.path.normpath(os.path.join(real, names.pop(0)))
-        if followed < _MOST_LINKS and os.path.islink(step):
-            target = links[step] = os.readlink(step)
-            real, names, followed = "/" if target.startswith("/") else real, target.split("/") + names, followed + 1
-        else:
-            real = step
-    return real
+def _link_target(path: str) -> str:
+    """Return '' if the path is not a link."""
+    try:
+        return os.readlink(path)
+    except OSError:
+        return ""

@@ -1,14 +1,15 @@
 """The files that a Python needs in a sandbox, without the home or project around them."""
 
 import json
+import os
 import subprocess
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from common.executors.commands import inherited_environment
 from common.executors.context import ExecutorContext
+from common.executors.warm.interpreter import CLIENT_FILES, PROGRAM
 from stage5_ops.agents.users.account import ANSWER_WITHIN
 
 _ASK = (
@@ -17,6 +18,7 @@ _ASK = (
 )
 _OF_A_PREFIX = ("bin", "lib", "lib64", "include", "ssl", "pyvenv.cfg")
 """Not the whole prefix, which may be ~/.local or a project."""
+_MODULE_SUFFIXES = (".py", ".so", ".dist-info", ".libs")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,11 +57,24 @@ def find_installation(context: ExecutorContext) -> Installation:
 
 def modules_in(directory: str) -> list[str]:
     """Return the modules and packages of a directory. Its other files may be logs, backups or passwords."""
-    found = []
-    with suppress(OSError):
-        for path in Path(directory).iterdir():
-            with suppress(OSError):
-                is_module = path.suffix in (".py", ".so", ".dist-info", ".libs") or (path / "__init__.py").exists()
-                if is_module and not path.is_symlink():
-                    found.append(str(path))
-    return found
+    # Each attempt uses this, and texts take a fraction of the time of paths.
+    try:
+        with os.scandir(directory) as entries:
+            return [entry.path for entry in entries if not entry.is_symlink() and _is_module(entry)]
+    except OSError:
+        return []
+
+
+def _is_module(entry: os.DirEntry[str]) -> bool:
+    return entry.name.endswith(_MODULE_SUFFIXES) or (entry.is_dir() and os.access(f"{entry.path}/__init__.py", os.F_OK))
+
+
+def compile_programs() -> None:
+    """Write the bytecode of the programs that run calls, if the installer has not.
+
+    A sandbox can't write it, so each call would compile them again.
+    """
+    import compileall  # Many agents never need it.
+
+    for file in (*Path(PROGRAM).parent.glob("*.py"), *CLIENT_FILES):
+        compileall.compile_file(file, quiet=2)

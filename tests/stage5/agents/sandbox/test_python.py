@@ -24,7 +24,7 @@ def test_a_python_in_a_home_works_without_the_rest_of_the_home(tmp_path: Path, p
 
 
 @pytest.mark.long
-def test_a_function_gets_a_new_python_and_only_the_modules_of_the_agents_directory(
+def test_a_function_gets_only_the_modules_of_the_agents_directory(
     tmp_path: Path, public: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (public / "shop.py").write_text("import os\ndef look(where): return [os.getpid(), 'log' in os.listdir(where)]")
@@ -97,3 +97,11 @@ def test_a_cancelled_function_cleans_up_and_logs(tmp_path: Path, public: Path, m
     monkeypatch.chdir(public)
     with SandboxAgent(tmp_path, grace=60) as agent:
         assert stopped(agent.start("shop:run", type="CALL")) == "INFO:root:unlocked\ncleaned\n"
+
+
+def test_the_program_of_calls_is_compiled_outside(
+    agent: SandboxAgent, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.pycache_prefix", str(tmp_path / "bytecode"))
+    agent.output("os:getpid", type="CALL")
+    assert list((tmp_path / "bytecode").rglob("warm/program.*.pyc"))
