@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Any
 
 from common.contracts import Cancellation
 from common.domain.needed import NeededResult
@@ -17,10 +17,6 @@ from common.executors.needs import granted_results
 from common.executors.progress.files import ProgressFiles
 from common.executors.spawn import Sandbox
 from common.executors.user import TaskUser
-
-if TYPE_CHECKING:
-    from common.executors.reuse.pool import WorkerPool
-    from common.executors.reuse.starter import StartedWorker
 
 
 def _own_environment() -> Mapping[str, str]:
@@ -74,8 +70,8 @@ class ExecutorContext:
     user: TaskUser | None = None
     """The user of all its tasks, if that is not the agent's."""
     reuse: ReuseLimits = field(default_factory=ReuseLimits)
-    worker_pools: "dict[int | None, WorkerPool[StartedWorker]]" = field(default_factory=dict, compare=False)
-    """By the uid of `user`. Copies of a context share them, so one limit holds for workers in and outside sandboxes."""
+    worker_pools: dict[int | None, Any] = field(default_factory=dict, compare=False)
+    """The WorkerPool of each uid. Copies of a context share them, so one limit holds in and outside sandboxes."""
     sandbox: Sandbox | None = None
     """Runs all its commands, if they must not run outside."""
     progress: ProgressFiles = field(default_factory=ProgressFiles, kw_only=True)

@@ -51,7 +51,7 @@ class WorkerRunner:
         self._starter = WorkerStarter(context, recipe, commands)
         self._uid = context.user.uid if context.user else None
         pool = WorkerPool[StartedWorker](context.reuse.workers, context.reuse.idle, self._end_idle)
-        self._pool = context.worker_pools.setdefault(self._uid, pool)
+        self._pool: WorkerPool[StartedWorker] = context.worker_pools.setdefault(self._uid, pool)
 
     def close(self) -> None:
         """End the user's idle workers now, and the others after their calls."""
