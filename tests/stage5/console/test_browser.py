@@ -12,6 +12,7 @@ from common.features.workflows.workflow import Workflow
 from dts_tools.lab.until import until
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
 from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
+from tests.support.admin import ADMIN_TOKEN
 
 pytestmark = pytest.mark.long
 
@@ -206,6 +207,7 @@ def test_the_api_documentation_can_send_requests(page: Page, backend: ConsoleBac
     page.open("/docs")
     page.shows("#about", "Version")
     page.shows("#operations", "/api/v1/tasks/{taskId}")
+    page.type("#token", ADMIN_TOKEN)
     page.click("#getTask summary")
     page.type("#getTask [data-name=taskId]", "t")
     page.click("#getTask button")
