@@ -32,7 +32,9 @@ READERS = {"get": 0, "get --history --explain": 0, "logs": 0, "logs --json": 0, 
 class Shell:
     def __init__(self, server: Server, caller: str) -> None:
         role, jobs, projects = CALLERS[caller]
-        made = issue(server.service, f"a-{caller}", role, None, "test", jobs=jobs, projects=projects)
+        made = issue(
+            server.service, f"a-{caller}", role, None, "test", jobs=jobs, projects=projects, all_projects=not projects
+        )
         self._env = {"DTS_API_URL": server.url, "DTS_API_TOKEN": made["token"]}
 
     def __call__(self, line: str, code: int = 0) -> Result:
