@@ -155,6 +155,11 @@ GUARDS = (
         "stage5/agents/sandbox/test_agents.py::test_a_direct_agent_keeps_only_untrusted_tasks_in_a_sandbox",
         ("the check of trust is built into the agent", f"{SANDBOX}/wiring.py", "if policy != RUN:", "if False:"),
     ),
+    *tested_by(
+        "stage5/agents/sandbox/test_workers.py",
+        ("submitters share no worker", "common/executors/reuse/runner.py", "task.reuse_group, task.guest, ", ""),
+        ("a worker loses no file in /tmp", "common/executors/warm/worker.py", " or self._left_files()", ""),
+    ),
 )
 
 if __name__ == "__main__":
