@@ -15,6 +15,7 @@ from pathlib import Path
 
 import click
 
+from common.text.decoding import decode_text
 from dts_tools.course.output_limit import MEGABYTES, MOST_BYTES
 from dts_tools.course.sandboxed import SandboxedChecks, require_sandbox
 from dts_tools.demo.engine.texts import language_of, load
@@ -27,8 +28,9 @@ HANDED_IN = {"shards": "shards.py", "transfer": "transfer.py", "retry_within": "
 MINUTES = 5
 """The time limit for the tests of one assignment."""
 _IN_FOLDER = ("/bin/sh", "-c", 'cd "$0" && exec "$@"')
-_PYTEST = (sys.executable, "-m", "pytest", "--tb=no", "--capture=no", "--color=no", "-pno:cacheprovider")
+_PYTEST = (sys.executable, "-m", "pytest", "--tb=short", "--capture=no", "--color=no", "-pno:cacheprovider")
 _SUMMARY = re.compile(r"^(\d+ \w+(?:, \d+ \w+)*) in [\d.]+s", re.MULTILINE)
+_CAUSE = re.compile(r"^E +(\S.*)", re.MULTILINE)
 
 
 @click.command()
@@ -39,7 +41,7 @@ def main(folders: tuple[Path, ...], no_sandbox: bool) -> None:
     sandbox = None if no_sandbox else require_sandbox(folders, load("dts_tools.course", language_of()))
     for folder in folders:
         for assignment, result in grade(folder, sandbox):
-            click.echo(one_line(f"{folder} {assignment}: {result}"))
+            click.echo(one_line(f"{folder} {assignment}: {' '.join(result.split())}"))
 
 
 def grade(folder: Path, sandbox: SandboxedChecks | None) -> Iterator[tuple[str, str]]:
@@ -59,8 +61,12 @@ def _add_to_copy(file: Path, copy: Path) -> str:
     if file.suffix == ".py":
         shutil.copyfile(file, copy / HOMEWORK / file.name)
         return ""
-    command = ["git", "apply", "--include=common/*", str(file.resolve())]
-    applied = subprocess.run(command, cwd=copy, capture_output=True, text=True, errors="replace", check=False)
+    try:
+        patch = decode_text(file.read_bytes(), file.name).replace("\r\n", "\n")
+    except ValueError as error:
+        return str(error)
+    command = ["git", "apply", "--include=common/*"]
+    applied = subprocess.run(command, input=patch, cwd=copy, capture_output=True, encoding="utf-8", check=False)
     return f"{file.name} does not apply: {applied.stderr[:300]}" if applied.returncode else ""
 
 
@@ -87,9 +93,16 @@ def _run_tests(assignment: str, copy: Path, sandbox: SandboxedChecks | None) -> 
         return f"stopped, because it has printed more than {MEGABYTES} MB"
     if time.monotonic() >= deadline:
         return f"stopped after {MINUTES} minutes"
-    text = printed[-10_000:].decode(errors="replace")
-    summaries = _SUMMARY.findall(text)
-    return summaries[-1] if summaries else f"the tests gave no result: {text[-300:]}"
+    return _result(printed[-10_000:].decode(errors="replace"))
+
+
+def _result(printed: str) -> str:
+    """Return the counts of pytest. If the tests could not even run, the cause may be on this machine, so add it."""
+    summaries = _SUMMARY.findall(printed)
+    if not summaries:
+        return f"the tests gave no result: {printed[-300:]}"
+    causes = _CAUSE.findall(printed) if "error" in summaries[-1] else []
+    return f"{summaries[-1]} ({causes[-1][:300]})" if causes else summaries[-1]
 
 
 def _kill(tests: "subprocess.Popen[bytes]") -> None:

@@ -1,5 +1,6 @@
 """The assignments of docs/homework.md have the tests that the page counts, and those fail where the work is missing."""
 
+import difflib
 import os
 import re
 import subprocess
@@ -59,6 +60,17 @@ def test_grading_runs_the_handed_in_files_where_they_can_do_no_harm(tmp_path: Pa
         f"{ann} retry_within: field.patch is missing",
     ]
     assert grades.exists()
+
+
+def test_grading_names_why_tests_could_not_run_and_takes_a_patch_from_windows(tmp_path: Path) -> None:
+    (tmp_path / "shards.py").write_text("import a_missing_library")
+    lines = (ROOT / "common/contracts.py").read_text().splitlines(keepends=True)
+    changed = [*lines, "raise RuntimeError('patched')\n"]
+    patch = "".join(difflib.unified_diff(lines, changed, "a/common/contracts.py", "b/common/contracts.py"))
+    (tmp_path / "field.patch").write_text(patch, newline="\r\n")
+    shards, _, field = grade(tmp_path, "--no-sandbox").stdout.splitlines()
+    assert shards.endswith("1 error (ModuleNotFoundError: No module named 'a_missing_library')")
+    assert "RuntimeError: patched" in field
 
 
 def test_grading_without_a_sandbox_is_refused(tmp_path: Path) -> None:

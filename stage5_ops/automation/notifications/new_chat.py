@@ -10,7 +10,7 @@ from common.features.audit.entry import AuditEntry
 from common.store.tasks import TaskStore
 from stage5_ops.access.secrets.keyring import keyring_of
 from stage5_ops.access.secrets.models import SecretChange
-from stage5_ops.access.secrets.store import Record, Secret, SecretError
+from stage5_ops.access.secrets.store import Record, Secret, SecretError, SecretStore
 from stage5_ops.access.secrets.vault import Vault
 from stage5_ops.automation.notifications.delivery.webhooks import NotSent
 from stage5_ops.automation.notifications.store import StoredNotification
@@ -39,6 +39,9 @@ class NewChat:
 
     def save(self, test: StoredNotification, url: str) -> None:
         """Make the URL the team's chat. Raises NotSent."""
+        saved = SecretStore(self._store).read([CHAT_SECRET]).get(CHAT_SECRET)
+        if saved and saved.record.updated_at > test.created_at:
+            raise NotSent("another chat was saved while this test was on its way")
         # With labels, only agents could read it.
         change = SecretChange.of({"value": url, "labels": {}})
         try:
