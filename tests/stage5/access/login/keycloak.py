@@ -50,7 +50,7 @@ class Site:
 
     def __init__(self, keycloak: Cluster, server: ServerProcess, url: str, chrome: Chrome) -> None:
         self.keycloak, self.server, self.url, self.chrome = keycloak, server, url, chrome
-        served: Any = SimpleNamespace(serve=lambda: url)
+        served: Any = SimpleNamespace(serve=lambda: url, token="")
         self.page = Page(chrome, served)
         lines = (server.home / "dts-login" / "passwords").read_text().splitlines()
         self.passwords = dict(line.split()[:2] for line in lines)

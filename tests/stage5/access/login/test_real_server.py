@@ -43,7 +43,7 @@ def server(provider: Provider, tmp_path: Path) -> Iterator[ServerProcess]:
 
 
 def test_people_log_in_and_out_in_a_browser(chrome: Chrome, server: ServerProcess, provider: Provider) -> None:
-    served: Any = SimpleNamespace(serve=lambda: server.url)
+    served: Any = SimpleNamespace(serve=lambda: server.url, token="")
     page = Page(chrome, served)
     page.open("/language?to=en&back=/")
     page.type("#token", server.token, Keys.ENTER)
