@@ -4,6 +4,7 @@ import glob
 import hashlib
 import os
 import re
+import shlex
 import stat
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,7 +14,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path, PurePath
 
 from dts_client.bundle_format import MAX_FILES, Entry, InvalidBundle, bundle_id, pack
-from dts_client.bundle_ignored import Ignored, work_tree
+from dts_client.bundle_ignored import Ignored, is_tracked, work_tree
 
 _FORMS = "write a list of paths, like [report.py, sql/], or {root: ../src, include: [report.py]}"
 _NAMED = "sent because it is named, although {}. Everyone who can view the task can read it; keep passwords in secrets"
@@ -27,13 +28,17 @@ _EXCLUDES_NOTHING = "excludes nothing, because there is no such file or folder; 
 _ONLY_AT_TOP = "applies only to the top folder, so deeper matches are sent; write '!**/{0}' for all, or '!./{0}'"
 _NEVER_MISSED = (".*", "*~", "*.py[co]", "*.log", "*.egg-info", "__pycache__", "node_modules", "htmlcov")
 """Ignored files and folders that are left out without a warning."""
-_DOTENV = re.compile(r"\.env(rc)?([._-].*)?|.*\.env", re.IGNORECASE)
+_WITH_PASSWORDS = re.compile(
+    r"(\.env(rc)?([._-].*)?|.*\.env|\.flaskenv|\.pgpass|[._]netrc|id_(rsa|dsa|ecdsa|ed25519)(_sk)?)~?", re.IGNORECASE
+)
+_DOTENV_FOLDERS = (".env", ".envs")
 _TEMPLATE = re.compile(r"(?<![a-z])(example|sample|template|tmpl|tpl|dist|defaults?|schema)(?![a-z])", re.IGNORECASE)
 """In the name of a file like .env.example, which has no real values."""
 _PASSWORDS = (
-    "usually has passwords, and every viewer could read it. Add it to .gitignore, or {!r} to `files`, and keep "
-    "passwords in secrets. If it has none, name it in `files`"
+    "{0!r} usually has passwords, and every viewer could read it. {1}, or add {2!r} to `files`, and keep passwords in "
+    "secrets. If it has none, name it in `files`"
 )
+_TRACKED = "Git tracks it, so .gitignore applies only after `git rm --cached {}`. Use both"
 _SQLITE = (
     "is an SQLite database. A task changes only its own copy, which is then deleted. Leave it out, and use an absolute "
     "path on the machine. If tasks only read it, open it as 'file:NAME?mode=ro' with uri=True, or run `chmod a-w` on it"
@@ -195,16 +200,18 @@ class _Search:
         entries = sorted(map(self._without_hash, self._files))
         # Checks the limits before a large file is read.
         bundle_id(entries)
-        self._check_dotenv_files()
+        self._check_password_files()
         hashed = [self._with_hash(entry) for entry in entries]
         self._check_databases()
         return hashed
 
-    def _check_dotenv_files(self) -> None:
-        found = [path for path in self._files - self._named if _is_dotenv(path)]
+    def _check_password_files(self) -> None:
+        found = [path for path in self._files - self._named if _has_passwords(path, self._root)]
         if names := sorted(map(self._name, found)):
+            first = names[0]
+            advice = _TRACKED.format(shlex.quote(first)) if is_tracked(self._root / first) else "Add it to .gitignore"
             others = f". The same goes for {', '.join(map(repr, names[1:10]))}" if names[1:] else ""
-            raise InvalidBundle(f"{names[0]!r} {_PASSWORDS.format(f'!{names[0]}')}{others}")
+            raise InvalidBundle(_PASSWORDS.format(first, advice, f"!{first}") + others)
 
     def _check_databases(self) -> None:
         readers = b"".join(self._readers)
@@ -339,10 +346,19 @@ class _Search:
         return path.relative_to(self._root).as_posix()
 
 
-def _is_dotenv(path: Path) -> bool:
-    """Return whether it is a file of variables, like .env.production. A link counts as its target."""
-    names = [path.name, _real(path).name] if path.is_symlink() else [path.name]
-    return any(map(_DOTENV.fullmatch, names)) and not _TEMPLATE.search(names[-1])
+def _has_passwords(path: Path, root: Path) -> bool:
+    """Return whether such a file usually has passwords, like .env.production. A link counts as its target."""
+    places = [path, _real(path)] if path.is_symlink() else [path]
+    is_known = any(_WITH_PASSWORDS.fullmatch(place.name) or _is_in_dotenv_folder(place, root) for place in places)
+    return is_known and not _TEMPLATE.search(places[-1].name)
+
+
+def _is_in_dotenv_folder(path: Path, root: Path) -> bool:
+    """Return whether it is a file like .envs/.production/.postgres. A virtual environment may be called .env too."""
+    parts = path.parts[len(root.parts) :]
+    folders = (root.joinpath(*parts[:end]) for end, name in enumerate(parts[:-1], 1) if name in _DOTENV_FOLDERS)
+    is_note = path.name in (".gitkeep", ".gitignore") or path.suffix == ".md"
+    return not is_note and any(not (folder / "pyvenv.cfg").exists() for folder in folders)
 
 
 def _real(path: Path) -> Path:

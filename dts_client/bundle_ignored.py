@@ -25,6 +25,16 @@ def work_tree(folder: Path) -> Path | None:
     return next((top for top in (folder, *folder.parents) if os.path.lexists(top / ".git")), None)
 
 
+def is_tracked(path: Path) -> bool:
+    """Return whether git tracks this file, and so does not apply .gitignore to it."""
+    if not shutil.which("git"):
+        return False
+    command = ["git", "-c", "core.fsmonitor=", "--literal-pathspecs", "ls-files", "--", path.name]
+    return bool(
+        subprocess.run(command, cwd=path.parent, env=git_environment(), capture_output=True, check=False).stdout
+    )
+
+
 class Ignored:
     """The ignored paths below `root`. The folders of a path must not be links. `cleanup` ends the git processes."""
 

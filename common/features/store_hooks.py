@@ -59,8 +59,8 @@ The caller appends the value of `notifies`, which is `default` or `workflow`.
 """
 FIELDS_WITH_LIMIT_NAMES = ("limits", "rates")
 """The fields whose keys are local to a project, and so are stored with the project as a prefix."""
-GATED = ("secrets", "secretFiles", "submits", ORIGIN)
-"""A task with one of these fields must pass `secret_gate` when it starts."""
+GATED = ("secrets", "secretFiles", "submits", "http", ORIGIN)
+"""A task with one of these fields must pass `secret_gate` when it starts. A call may have a password itself."""
 BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
 BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, SUBTASK, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""

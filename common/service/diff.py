@@ -7,7 +7,7 @@ from typing_extensions import TypedDict
 
 from common.features.notifications.headers import hide_headers
 from common.features.notifications.urls import hide_urls
-from common.text.passwords import hide_in_field
+from common.text.passwords import hide_in_field, hide_in_words
 
 Path = tuple[str, ...]
 _NULL = object()
@@ -66,6 +66,8 @@ def _mask_value(path: Path, value: Any) -> Any:
     """
     if value is _NULL:
         return "null"
+    if isinstance(value, list) and path[-1:] == ("content",) and all(isinstance(word, str) for word in value):
+        return hide_in_words(value)
     if isinstance(value, list):
         return [_mask_value(path, item) for item in value]
     if isinstance(value, float) and value.is_integer():

@@ -25,6 +25,8 @@ from dts_tools.crontab.users import ACCOUNTS, may_name_user, system_by_content
 
 _SETTING = lazy_pattern(r"""(export\s+)?(?:([^\s="'@*]+)|"([^"=]+)"|'([^'=]+)')\s*=\s*(.*)""")
 _ID_COMMENT = lazy_pattern(r"#\s*dts-id\s*[:=]\s*(.*)", re.IGNORECASE)
+_COMMAND_START = re.compile(r"[.~]*/\D|\$|\w+=")
+"""A path or a variable. An error must not quote it as a time, because it may have a password."""
 _FIELD = lazy_pattern(rf"(?:[-0-9*?/,#~]|{'|'.join(DAYS)})+L?|L", re.IGNORECASE)
 """A word that is a day of the week or a year, and so does not begin a command."""
 _JOB_IN_VALUE = lazy_pattern(r"\S+\s+(?:(?=.*\*)(?:[0-9*][-0-9*/,]*\s+){3}\S+\s+\S+|@[a-z]+ly)\s+\S")
@@ -219,7 +221,7 @@ def _job(number: int, line: str, settings: _Settings, name: str) -> _Job | Cront
     line = line.removeprefix("-")
     count = 2 if line.startswith("@every") else 1 if line.startswith("@") else 5
     words = line.split(None, count)
-    path = next((index for index, word in enumerate(words[:count]) if re.match(r"[.~]*/\D|\$", word)), None)
+    path = next((index for index, word in enumerate(words[:count]) if _COMMAND_START.match(word)), None)
     if not is_unicode(line):
         wrong = _NOT_UTF8
     elif not re.match(r"[\d*@?~]|H\b", line):

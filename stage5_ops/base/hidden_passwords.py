@@ -7,10 +7,11 @@ from typing import Any
 
 from common.domain.responses import Page
 from common.domain.task import Task
-from common.features.admission.hidden_values import FIELDS_WITH_PASSWORDS
+from common.features.admission.hidden_values import FIELDS_WITH_PASSWORDS, password_variables
+from common.features.schedules.summary import MAX_LISTED_COMMAND
 from common.features.stage5.http_call import call_text
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from common.text.passwords import HIDDEN, hide_in_field, is_password, is_password_header
+from common.text.passwords import HIDDEN, hide_in_command, hide_in_field, hide_in_words, is_password, is_password_header
 
 _DATA = frozenset({"args", "kwargs", "labels", "tags", "params", "returned", "notify"})
 """Fields in which a key like `env` is only a word."""
@@ -29,17 +30,22 @@ def without_passwords(value: Any, exempt: Collection[str] = (), project: str = D
     if isinstance(value, Page):
         return replace(value, tasks=without_passwords(value.tasks, exempt))
     if isinstance(value, Task) and value.project not in exempt:
-        fields = {name: _hidden((name,), getattr(value.spec, name)) for name in FIELDS_WITH_PASSWORDS}
-        return replace(value, spec=value.spec.model_copy(update=fields))
+        fields = {name: getattr(value.spec, name) for name in FIELDS_WITH_PASSWORDS}
+        return replace(value, spec=value.spec.model_copy(update=_of_task(fields, value.truncated)))
     return value
 
 
 def _of_document(document: Mapping[str, Any], exempt: Collection[str], project: str) -> dict[str, Any]:
     shown = dict(document)
-    for name, value in document.items():
+    fields = {name: document[name] for name in FIELDS_WITH_PASSWORDS if name in document}
+    if fields and project not in exempt:
+        cut = document.get("truncated")
+        shown |= _of_task(fields, cut if isinstance(cut, list | tuple) else ())
+    for name in document.keys() - fields.keys():
+        value = document[name]
         # Lists of schedules have the `command`, and the `body` of a dead letter may be a task.
-        if name in (*FIELDS_WITH_PASSWORDS, "command"):
-            shown[name] = value if project in exempt else _hidden((name,), value)
+        if name == "command":
+            shown[name] = value if project in exempt else _of_command(value)
         elif name == "body" and isinstance(value, str):
             shown[name] = _MEMBER.sub(_hidden_member, value)
         elif name == "tasks" and isinstance(value, Mapping):
@@ -53,15 +59,35 @@ def _of_document(document: Mapping[str, Any], exempt: Collection[str], project: 
     return shown
 
 
-def _hidden(path: tuple[str, ...], value: Any) -> Any:
+def _of_task(fields: Mapping[str, Any], cut: Collection[str]) -> dict[str, Any]:
+    """`cut` names the fields that a list has shortened."""
+    shown = {name: _hidden((name,), value, cut=name in cut) for name, value in fields.items()}
+    if (env := shown.get("env")) and isinstance(env, dict):
+        # The missing part may use any variable as a password.
+        is_unknown = "content" in cut or "http" in cut
+        used = env.keys() if is_unknown else password_variables(fields.get("content"), fields.get("http"))
+        env |= {name: HIDDEN for name, text in env.items() if name in used and text and isinstance(text, str)}
+    return shown
+
+
+def _of_command(command: Any) -> Any:
+    if isinstance(command, str):
+        return hide_in_command(command, cut=len(command) == MAX_LISTED_COMMAND)
+    return _hidden(("content",), command, cut=False)
+
+
+def _hidden(path: tuple[str, ...], value: Any, *, cut: bool) -> Any:
     if isinstance(value, Mapping):
-        return {key: _hidden((*path, key), item) for key, item in value.items()}
+        return {key: _hidden((*path, key), item, cut=cut) for key, item in value.items()}
     if isinstance(value, list):
-        return [_hidden((*path, str(at)), item) for at, item in enumerate(value)]
-    return hide_in_field(path, value) if isinstance(value, str) else value
+        if path == ("content",) and all(isinstance(word, str) for word in value):
+            return hide_in_words(value, cut=cut)
+        return [_hidden((*path, str(at)), item, cut=cut) for at, item in enumerate(value)]
+    return hide_in_field(path, value, cut=cut) if isinstance(value, str) else value
 
 
 def _hidden_member(member: re.Match[str]) -> str:
     """Hide a text in JSON that may be invalid or cut."""
     before, name, text = member.groups()
-    return before + (HIDDEN if is_password(name, text) or is_password_header(name, text) else text)
+    is_whole = is_password(name, text) or is_password_header(name, text)
+    return before + (HIDDEN if is_whole else hide_in_field((name,), text, cut=member.end() == len(member.string)))

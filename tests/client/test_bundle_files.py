@@ -327,13 +327,37 @@ def test_a_dotenv_file_is_refused_until_it_is_named_excluded_or_ignored(reposito
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", [".env.production", ".env-local", ".envrc", "deep/prod.env"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        *(".env.production", ".env-local", ".envrc", "deep/prod.env", ".env~", ".flaskenv"),
+        *(".env/production", ".envs/.production/.postgres", ".pgpass", ".netrc", "id_rsa", "keys/id_ed25519"),
+    ],
+)
 def test_other_files_of_variables_and_links_to_them_are_refused_too(repository: Path, name: str) -> None:
+    write(repository, ".gitignore", text="/src/.env")
     write(repository, name)
     (repository / "jobs/settings").symlink_to(f"../{name}")
     for selection in (["."], ["**/*"], ["jobs"]):
         with pytest.raises(InvalidBundle, match="usually has passwords"):
             select(selection, repository)
+
+
+@pytest.mark.long
+def test_a_virtual_environment_named_env_and_a_public_key_are_sent(repository: Path) -> None:
+    harmless = [".env/bin/activate", ".env/pyvenv.cfg", ".envs/.gitkeep", ".envs/postgres.example", "id_rsa.pub"]
+    write(repository, ".gitignore", text="/src/.env")
+    write(repository, *harmless)
+    assert set(paths(["."], repository)) >= set(harmless)
+
+
+@pytest.mark.long
+def test_the_advice_for_a_dotenv_file_that_git_tracks_works(repository: Path) -> None:
+    git(repository, "add", "--force", "src/.env")
+    with pytest.raises(InvalidBundle, match=r"only after `git rm --cached src/\.env`"):
+        select(["."], repository)
+    git(repository, "rm", "--cached", "src/.env")
+    assert "src/.env" not in paths(["."], repository)
 
 
 @pytest.mark.parametrize(("root", "message"), [("..", "leaves"), ("inner/.git", "must be a folder outside")])

@@ -12,6 +12,8 @@ CRON_SCRIPT = re.compile(r"cd; (.*)|cd\n\{ ([^\n]*)\n\} <<'(DTS_INPUT_*)'\n(.*)\
 """What `dts schedule import` makes of a line: its command; or its command, an end mark and its input."""
 SH_LINE = "#!/bin/sh\n"
 """The first line of that script. Without it, the command would run in bash, and stop at its first failure."""
+MAX_LISTED_COMMAND = 600
+"""Lists cut a command to so many characters."""
 _SHELL = re.compile(r"((/usr(/local)?)?/bin/)?(ba|da|a|z|k)?sh")
 
 

@@ -54,7 +54,7 @@ def refuse_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwor
     again = shlex.join([*_command(ctx), *(word for name in (*chosen, *names) for word in ("--secret", name))])
     print_note(f"  {again} > {passwords.prefix}-jobs.yaml")
     print_note(f"  dts apply {passwords.prefix}-jobs.yaml --take-over")
-    print_note(f"If a value is not confidential, repeat the import with an option like --not-secret {names[0]}.")
+    print_note("If a value is not confidential, repeat the import with --not-secret VARIABLE.")
     ctx.exit(ExitCode.USAGE)
 
 

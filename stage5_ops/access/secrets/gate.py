@@ -101,12 +101,8 @@ class SecretGate:
         why = why_outdated(self._store, task.task_id, task.spec, run, created_at)
         if why and not self._may_be_outdated(task, StoredTask(fields)):
             raise SecretError(why)
-        self._check_destination(task)
         job_id = run.job_id if run else ""
         return self._vault.reveal(names, job_id, agent, labels, project=task.project)
-
-    def _check_destination(self, task: Task) -> None:
-        """Raise SecretError if the task would send its secrets to the wrong place. Only a subclass can read jobs."""
 
     def _may_be_outdated(self, task: Task, stored: StoredTask) -> bool:
         """Return whether a task gets its secrets although its job has changed.

@@ -40,7 +40,7 @@ _OF_ANSWERS = frozenset({"nextCursor", "total", "failing", "$schema"})
 """Keys beside a list of definitions that have no meaning here."""
 _READABLE = (
     "its file is sent with `files`, so every viewer could read its passwords, or the URLs and headers of its `notify`. "
-    "Keep them in secrets, or leave the file out with an entry like '!job.yaml'"
+    "Keep them in secrets, or leave the file out with the entry '!**/{}'"
 )
 _IF_DATA = "(if this file is a job's data, end its name with .data.yaml or .data.json)"
 _NOTHING = "no .yaml, .yml or .json file has a definition; check the path. Even --prune refuses to delete everything"
@@ -219,7 +219,7 @@ def _definition(
     yield definition
     yield from _errors(definition, problem) if problem else ()
     if file.readable and model and _has_hidden_values(model.document()):
-        yield definition.error(_READABLE)
+        yield definition.error(_READABLE.format(re.split(r"[/\\]", file.name)[-1]))
 
 
 def _has_hidden_values(document: Mapping[str, Any]) -> bool:

@@ -9,7 +9,7 @@ from common.domain.task import TaskSpec
 from common.features.stage5.jobs.job_run import JobRun
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from stage5_ops.automation.jobs.http_hosts import free_parameters
+from stage5_ops.automation.jobs.http_hosts import free_parameters, sent_secret
 from stage5_ops.automation.jobs.store import JobStore
 
 _REFUSAL = (
@@ -28,7 +28,7 @@ class ChosenHosts:
 
     def why_refused(self, task: TaskSpec, run: JobRun | None) -> str:
         """Return why this task of a run may not send its secrets; '' if it may."""
-        if not (task.http and task.secrets and run and run.params):
+        if not (task.http and run and run.params and (task.secrets or sent_secret(task))):
             return ""
         # The items of a step have the same run.
         key = repr((run.job_id, run.revision, run.params))

@@ -1,14 +1,16 @@
-"""Finds calls that send a secret to a host which the starter of a run can choose."""
+"""Finds calls that send a secret or a password to a host which the starter of a run can choose."""
 
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from common.domain.task import TaskSpec
+from common.features.admission.hidden_values import password_variables
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Reference
-from common.features.stage5.http_call import texts_in
+from common.features.stage5.http_call import texts_in, values_in
 from common.features.workflows.step_spec import WorkflowTaskSpec
+from common.text.passwords import spans_in_field
 from common.text.phrases import phrase
 from common.text.syntax.call_variables import VARIABLE, variables_in
 from stage5_ops.automation.jobs.parameter_uses import Placeholder
@@ -24,6 +26,7 @@ class FreeParameter(NamedTuple):
 
     name: str
     secret: str
+    """Its name; for a password in the definition, its place."""
     missing_limit: str
     """The options that would limit its values."""
 
@@ -39,17 +42,33 @@ def free_hosts(path: Path, task: TaskSpec, parameters: Parameters) -> Iterator[M
 
 def free_parameters(task: TaskSpec, parameters: Parameters) -> Iterator[FreeParameter]:
     """Yield each parameter without a limit that decides where the task's call sends a secret."""
-    if not task.http:
-        return
-    variables = (name for _, text in texts_in(task.http) for name in variables_in(text))
-    secret = next((task.secrets[name] for name in variables if name in task.secrets), "")
-    if not secret:
+    if not task.http or not (secret := sent_secret(task)):
         return
     sources = _sources(task, parameters)
     for variable in _host_variables(task, task.http["url"]):
         name = sources.get(variable, "")
         if name in parameters and (limit := _missing_limit(parameters[name])):
             yield FreeParameter(name, secret, limit)
+
+
+def sent_secret(task: TaskSpec) -> str:
+    """Return the name of a secret that the task's call sends, or else the place of a password; '' without both."""
+    texts = list(texts_in(task.http)) if task.http else []
+    variables = [name for _, text in texts for name in variables_in(text)]
+    if secret := next((task.secrets[name] for name in variables if name in task.secrets), ""):
+        return secret
+    # The value of a parameter comes from the starter.
+    constants = {name: text for name, text in task.env.items() if text and not isinstance(text, Placeholder)}
+    used = password_variables(None, task.http)
+    for name in dict.fromkeys(variables):
+        if name in constants and (name in used or spans_in_field(("env", name), constants[name])):
+            return f"env.{name}"
+    places = (place for place, text in values_in(task.http, ("http",)) if _is_literal_password(place, text))
+    return ".".join(next(places, ()))
+
+
+def _is_literal_password(place: Path, text: object) -> bool:
+    return isinstance(text, str) and not isinstance(text, Placeholder) and bool(text and spans_in_field(place, text))
 
 
 def _host_variables(task: TaskSpec, url: str) -> list[str]:

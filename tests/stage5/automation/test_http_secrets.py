@@ -48,11 +48,29 @@ def test_other_ways_to_choose_the_host_are_refused_too(text: str) -> None:
     assert "the parameter host chooses who gets the secret key" in error
 
 
+@pytest.mark.parametrize(
+    ("text", "place"),
+    [
+        (job(f"{HOST}, headers: {{Authorization: Bearer hunter2}}"), "http.headers.Authorization"),
+        (job(f"{HOST}, headers: {{Authorization: Bearer $BILLING}}", beside="env: {BILLING: hunter2}"), "env.BILLING"),
+        (job(f"{HOST}, json: {{login: $API_TOKEN}}", beside="env: {API_TOKEN: hunter2}"), "env.API_TOKEN"),
+        (job("url: 'http://$PARAM_HOST/a?token=hunter2'"), "http.url"),
+    ],
+)
+def test_a_password_in_the_definition_counts_as_a_secret(text: str, place: str) -> None:
+    (error,) = messages_for(text)
+    assert f"the parameter host chooses who gets the secret {place}," in error
+    assert "hunter2" not in error
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     "text",
     [
         job(HOST),
+        job(f"{HOST}, headers: {{Authorization: Bearer $PARAM_HOST}}"),
+        job(f"{HOST}, headers: {{Authorization: Bearer $OWN}}", beside="env: {OWN: {from: host}}"),
+        job(f"{HOST}, headers: {{X-Region: $REGION}}", beside="env: {REGION: eu, API_TOKEN: hunter2}"),
         job(f"url: 'https://billing/$PARAM_HOST', {HEADER}"),
         job(f"url: 'https://billing?next=http://$PARAM_HOST', {HEADER}"),
         job("url: $KEY/$PARAM_HOST"),

@@ -58,6 +58,19 @@ def test_a_schedule_cannot_choose_the_host(office: Office) -> None:
     assert office.given(ours).secrets == KEY
 
 
+def test_a_literal_password_goes_only_to_the_default_host(office: Office) -> None:
+    call = {"http": {"url": "https://$PARAM_HOST/settle", "headers": {"Authorization": "Bearer hunter2"}}}
+    with by_older_release():
+        office.put("root", "jobs/ship", params={"host": {"default": OURS}}, task=call)
+    assert "chooses who gets" in office.refused("ann", "POST", "jobs/ship/runs", params={"host": THEIRS})
+    assert office.runs(office.start("ship"))
+
+    office.put("root", "schedules/theirs", job="ship", params={"host": THEIRS}, **HOURLY)
+    theirs = office.fires("theirs")
+    assert office.runs(theirs) is None
+    assert "chooses who gets" in office.error(theirs)
+
+
 def test_a_webhook_cannot_choose_the_host(office: Office) -> None:
     office.put("root", "secrets/hook", value=SECRET, jobs=["ship"])
     store(office, hook={"secret": "hook", "params": {"host": "/host"}})

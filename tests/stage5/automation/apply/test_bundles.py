@@ -111,7 +111,8 @@ def test_a_stray_file_outside_the_files_of_all_jobs_is_still_an_error(tmp_path: 
 def test_a_bundle_may_not_show_what_viewers_cannot_see_in_its_job(fields: str, exposed: bool, tmp_path: Path) -> None:
     write(tmp_path, {"a.yaml": f"jobId: a\n{fields}\nfiles: [.]", "run": ""})
     assert ("every viewer could read" in str(offline(tmp_path)["errors"])) == exposed
-    write(tmp_path, {"a.yaml": f"jobId: a\n{fields}\nfiles: [., '!a.yaml']"})
+    assert ("'!**/a.yaml'" in str(offline(tmp_path)["errors"])) == exposed
+    write(tmp_path, {"a.yaml": f"jobId: a\n{fields}\nfiles: [., '!**/a.yaml']"})
     assert offline(tmp_path)["errors"] == []
 
 

@@ -63,11 +63,25 @@ def test_a_command_does_the_same_with_a_secret_in_place_of_its_password(word: st
 def test_a_dry_run_prints_a_password_only_if_it_is_declared_harmless(text: str) -> None:
     refused = CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run"], input=text)
     assert (refused.exit_code, refused.stdout) == (2, "")
-    assert "--not-secret PGPASSWORD" in refused.stderr
+    assert "--not-secret VARIABLE" in refused.stderr
     assert "hunter2" not in refused.stderr
 
     shown = CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run", "--not-secret", "PGPASSWORD"], input=text)
     assert (shown.exit_code, "hunter2" in shown.stdout) == (0, True)
+
+
+@pytest.mark.parametrize("times", ["0 3 * *", "0 3 *", "0"])
+def test_a_line_with_too_few_times_does_not_print_its_password(times: str) -> None:
+    shown = CliRunner().invoke(
+        import_crontab, ["-", "--user", "--dry-run"], input=f"{times} PGPASSWORD=hunter2 a b c d\n"
+    )
+    assert f"it has only {len(times.split())} time field" in shown.output
+    assert "hunter2" not in shown.output
+
+
+def test_a_line_that_fills_json_from_a_variable_is_imported() -> None:
+    line = """@daily curl -d '{"sort_key": "a", "token": "'"$(cat token)"'"}' https://example.com\n"""
+    assert CliRunner().invoke(import_crontab, ["-", "--user", "--dry-run"], input=line).exit_code == 0
 
 
 def test_the_printed_commands_turn_passwords_into_secrets(own_site: Site, tmp_path: Path) -> None:

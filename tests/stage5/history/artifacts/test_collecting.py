@@ -165,6 +165,15 @@ def test_a_file_with_a_secret_is_not_kept_and_the_task_fails(system: System, fai
     assert len(spooled) < 2000
 
 
+def test_a_secret_is_found_in_the_encoding_that_a_byte_order_mark_names(system: System) -> None:
+    line = "\ufeffpassword: Blue$ky!27\n"
+    marked = {name: line.encode(name) for name in ("utf-16-le", "utf-16-be", "utf-32-le")}
+    machine = system.machine()
+    machine.ran("a", files(a=b"plain", z="harmless".encode("utf-16"), **marked), secrets={"db": "Blue$ky!27"})
+    machine.upload()
+    assert kept_and_skipped(system, "a") == (["a", "z"], dict.fromkeys(marked, "SECRET"))
+
+
 def test_a_secret_in_a_name_is_masked_also_if_the_file_is_not_kept(system: System) -> None:
     def leave(folder: Path) -> None:
         (folder / "0-hunter\\two").symlink_to("nowhere")

@@ -5,6 +5,8 @@ from typing import Any
 import pytest
 
 from common.domain.task import Submission
+from common.features.admission.hidden_values import hidden_values
+from common.features.notifications.options import KNOWN
 from common.text.passwords import hide_in_field, is_hidden_in_field
 from stage5_ops.base.hidden_passwords import without_passwords
 from stage5_ops.system.confinement.viewers import ViewerService
@@ -64,6 +66,101 @@ def test_whatever_is_hidden_is_recognised_in_a_copy(path: tuple[str, ...], value
     assert hide_in_field(path, value) == shown
     assert not is_hidden_in_field(path, value)
     assert is_hidden_in_field(path, shown) == (shown != value)
+
+
+WEBHOOKS = [
+    "https://hooks.slack.com/services/T0/B0/hunter2",
+    "https://oapi.dingtalk.com/robot/send?access_token=hunter2",
+    *(f"https://open.{host}/open-apis/bot/v2/hook/hunter2" for host in ("feishu.cn", "larksuite.com")),
+    "https://qyapi.weixin.qq.com/cgi-bin/webhook/send?key=hunter2",
+    "https://api.telegram.org/bot12:hunter2/sendMessage?chat_id=1",
+    *(f"https://{host}/api/webhooks/12/hunter2" for host, chat in KNOWN.items() if chat == "discord"),
+    "https://shop.webhook.office.com/webhookb2/a@b/IncomingWebhook/hunter2",
+    "https://prod-1.westus.logic.azure.com:443/workflows/a/invoke?sv=1.0&sig=hunter2",
+]
+
+
+def test_the_webhook_of_each_known_chat_is_tested() -> None:
+    assert {url.split("/")[2] for url in WEBHOOKS} >= KNOWN.keys()
+
+
+@pytest.mark.parametrize(
+    "task",
+    [
+        {"content": ["x", "--password", "a hunter2"]},
+        {"content": ["x", "--password=a;hunter2"]},
+        {"content": ["curl", "https://shop/?a&b", "-u", "me:hunter2"]},
+        {"content": ["mysql", "-uroot", "-phunter2"]},
+        {"content": ["sh", "-c", "mysql -phunter2"]},
+        {"content": """curl -d '{"password":"hunter2"}'"""},
+        {"content": r'curl -d "{\"apiKey\": \"hunter2\"}"'},
+        {"content": 'password = "a hunter2"'},
+        {"content": "os.environ['PGPASSWORD'] = 'hunter2'"},
+        {"content": 'get(url, headers={"Authorization": "Bearer hunter2"})'},
+        {"content": "a", "env": {"CFG": '{"password": "hunter2"}'}},
+        {"content": 'curl -H "Authorization: Bearer $BILLING"', "env": {"BILLING": PASSWORD}},
+        {"http": {"url": "https://a", "headers": {"Content-Type": "text/json"}, "body": '{"token": "hunter2"}'}},
+        {"http": {"url": "https://a", "headers": {"Authorization": "Bearer $BILLING"}}, "env": {"BILLING": PASSWORD}},
+        {"http": {"url": "https://a/?token=${BILLING}"}, "env": {"BILLING": PASSWORD}},
+        {"content": f"curl {WEBHOOKS[0]}"},
+        *({"content": "a", "env": {"CHAT": url}} for url in WEBHOOKS),
+    ],
+)
+def test_a_password_is_hidden_in_each_form_and_the_copy_is_refused(task: dict[str, Any]) -> None:
+    shown = without_passwords(task)
+    assert PASSWORD not in str(shown)
+    assert not list(hidden_values((), Submission.of(**task)))
+    assert list(hidden_values((), Submission.of(**shown)))
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        'print({"password": "***"}); config["token"] = "***"',
+        """curl -d '{"password":"'"$PW"'", "token": "$TOKEN", "sort_key": "name", "token_type": "bearer"}'""",
+        'headers = {"Authorization": "Bearer " + token, "Cookie": "id=%s" % session}',
+        'print("the token = ", token, "!"); password = os.environ["PW"]',
+        'echo "Password: "; read x; echo "password = ***"; [ "$TOKEN" = "none" ]',
+        "curl https://hooks.slack.com/services/T0/$KEY https://api.telegram.org/bot$KEY/a https://discord.com/channels/1",
+        ["mysql", "-p", "shop"],
+        ["echo", "***", "--password-file=/etc/a"],
+    ],
+)
+def test_what_only_resembles_a_password_is_shown_and_accepted(content: str | list[str]) -> None:
+    task = {"content": content, "env": {"REGION": "eu"}}
+    assert without_passwords(task) == task
+    assert not list(hidden_values((), Submission.of(**task)))
+
+
+@pytest.mark.parametrize(
+    "text", ["psql postgres://app:hunter2@db", "PGPASSWORD='hunter2 a' b", '{"token": "hunter2"}', "mysql -p'hunter2'"]
+)
+def test_a_list_shows_no_part_of_a_password_wherever_it_cuts(text: str) -> None:
+    for end in range(len(text)):
+        part = text[:end]
+        task = {"content": part, "env": {"A": part}, "http": None, "truncated": ["env"]}
+        rows = [task | {"content": "a"}, task | {"truncated": ["content"]}, {"command": part.rjust(600)}]
+        assert "hun" not in str(without_passwords(rows))
+
+
+@pytest.mark.long
+def test_the_lists_of_the_server_show_no_beginning_of_a_password(teams: Teams) -> None:
+    teams.token("vera", "viewer")
+    root, vera = teams.visitor("root"), teams.visitor("vera")
+    start = f" postgres://app:{PASSWORD}"
+    task, scheduled = ({"content": "echo".ljust(cut - len(start), "o") + f"{start}-more@db"} for cut in (1000, 600))
+    assert root.call("/api/v1/tasks", "POST", task).status < 300
+    assert root.call("/api/v1/schedules/long", "PUT", YEARLY | {"task": scheduled}).status < 300
+    for path in ("/api/v1/tasks", "/api/v1/schedules"):
+        assert [PASSWORD in visitor.call(path).text for visitor in (root, vera)] == [True, False]
+    assert [PASSWORD in visitor.page("/jobs").text for visitor in (root, vera)] == [True, False]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(60)
+@pytest.mark.parametrize("part", ["a=", "mysql -pa ", 'token = "a" '])
+def test_a_long_script_is_searched_in_one_pass(part: str) -> None:
+    assert PASSWORD not in hide_in_field(("content",), f"{part * (500_000 // len(part))} token={PASSWORD}")
 
 
 def test_a_dead_letter_shows_no_password_even_if_it_is_cut() -> None:
