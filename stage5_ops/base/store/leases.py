@@ -18,6 +18,7 @@ class StoredLease:
 
     boot = text_field("boot")
     host = text_field("host")
+    pid = text_field("pid")
     types = Field("types", lambda types: frozenset(filter(None, (types or "").split(","))))
     users = text_field("users")
     """The users as which it can run tasks, separated by commas."""

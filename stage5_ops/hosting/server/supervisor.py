@@ -137,13 +137,17 @@ class Supervisor:
         self.parts.remove(part)
         if not part.pid:
             return
-        end = math.inf if limit is None else time.monotonic() + limit
         os.kill(part.pid, signal.SIGTERM)
-        self._draining = True
-        while self._draining:
-            self.step(STOP_CHECK_INTERVAL)
-            self._draining = self._reap(part) is None and not self.hurried() and time.monotonic() < end
+        self.serve_while(lambda: self._reap(part) is None, limit)
         self._end([part], sent=1)
+
+    def serve_while(self, is_needed: Callable[[], bool], limit: float | None) -> None:
+        """Keep the parts and the store running during a stop, at most until a second signal or for `limit` seconds."""
+        end = math.inf if limit is None else time.monotonic() + limit
+        self._draining = True
+        while is_needed() and not self.hurried() and time.monotonic() < end:
+            self.step(STOP_CHECK_INTERVAL)
+        self._draining = False
 
     def stop(self, *names: str) -> None:
         """Stop these parts, and wait for their end."""

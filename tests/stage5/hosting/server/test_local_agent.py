@@ -3,7 +3,6 @@
 import json
 import os
 import socket
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -18,9 +17,8 @@ from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.hosting.server.local_agent.files import IDENTITY, read_identity
 from stage5_ops.system.problems.finding.fleet import FleetReader, State
 from tests.conftest import OwnRedis
-from tests.stage5.agents.joined.servers import JoinedAgent
+from tests.stage5.agents.joined.servers import SeparateAgent
 from tests.stage5.hosting.server.running import ServerProcess
-from tests.stage5.processes import PROGRAM
 from tests.support.servers import ON_DISK
 
 pytestmark = pytest.mark.long
@@ -37,15 +35,6 @@ def output_of(server: ServerProcess, command: str, **fields: Any) -> str:
         task = client.wait(client.submit(command, **fields).task_id, 40)
         assert task.status is Status.SUCCESS, task
         return client.log(task.task_id)
-
-
-class SeparateAgent(JoinedAgent):
-    """`dts server agent`, with the environment of the server, as in its unit."""
-
-    def beside(self, server: ServerProcess) -> None:
-        with (self.home / "log").open("ab") as log:
-            command = [str(PROGRAM), "server", "agent", "--data", str(server.data)]
-            self.process = subprocess.Popen(command, env=server.env, stdout=log, stderr=log)
 
 
 def test_as_root_its_tasks_cannot_read_the_directory_and_it_has_the_servers_labels(server: ServerProcess) -> None:

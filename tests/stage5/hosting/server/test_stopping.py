@@ -1,5 +1,6 @@
 """A stop of `dts server`, of a joined or of a direct agent waits for running tasks, and gives them all they need."""
 
+import re
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -14,8 +15,8 @@ from dts_tools.lab.until import until
 from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.hosting.server.shared_keys import SharedKeys
 from tests.conftest import OwnRedis
-from tests.stage5.agents.joined.servers import Site
-from tests.stage5.hosting.server.running import AS_OWN_USER, ServerProcess
+from tests.stage5.agents.joined.servers import SeparateAgent, Site
+from tests.stage5.hosting.server.running import AS_OWN_USER, STEADY, ServerProcess
 from tests.stage5.processes import Process, start
 
 pytestmark = pytest.mark.long
@@ -68,6 +69,12 @@ def machines(tmp_path: Path, own_redis: OwnRedis) -> Iterator[StartMachine]:
                 server.start()
                 server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
                 process, log = server.process, server.home / "log"
+            elif kind == "separate":
+                server.start("--separate-agent")
+                server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
+                local = stack.enter_context(SeparateAgent("local", tmp_path / "local"))
+                local.beside(server)
+                process, log = local.process, local.home / "log"
             elif kind == "joined":
                 agent = site.start().join("db1", env=AS_OWN_USER | settings | {"PATH": server.env["PATH"]})
                 process, log = agent.process, agent.home / "log"
@@ -176,3 +183,56 @@ def test_only_a_second_signal_or_a_limit_ends_the_tasks(machines: StartMachine, 
     assert machine.ledger() == ["begin"]
     with machine.server.store() as store:
         assert "AGENT_STOPPED" in [entry.get("reason") for entry in store.history("long")]
+
+
+def stop_both(machine: Machine) -> Process:
+    """Signal a server and its separate agent at once. Returns the server's process when it waits for the task."""
+    server = machine.server.process
+    assert server
+    server.terminate()
+    machine.process.terminate()
+    until(lambda: re.search("waiting for 1 running tasks of the local agent.*: long", machine.server.log), within=60)
+    return server
+
+
+def test_a_server_serves_its_separate_agent_until_that_has_stopped(machines: StartMachine) -> None:
+    machine = machines("separate", DTS_SLOTS="2")
+    then = f"dts submit --wait 'echo child >> {machine.folder}/ledger'; head -c 30000000 /dev/zero > $TASK_ARTIFACTS/a"
+    machine.submit_waiting("long", then, submits=True)
+    server = stop_both(machine)
+    machine.server.part("dts-api").kill()
+    until(lambda: "restarting it" in machine.server.log)
+    machine.release()
+
+    assert (machine.process.wait(90), server.wait(90)) == (0, 0)
+    assert machine.ledger() == ["begin", "child", "end"]
+    with machine.server.start("--no-agent").client() as client:
+        task = client.task("long")
+        assert (task.status, task.attempt) == (Status.SUCCESS, 1)
+        assert sum(map(len, client.read_artifact("long", "a"))) == 30_000_000
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("how", ["second signal", "DTS_DRAIN", "dead agent"])
+def test_the_wait_for_a_separate_agent_ends_early(machines: StartMachine, how: str) -> None:
+    settings = {"DTS_DRAIN": {"DTS_DRAIN": "3", "DTS_GRACE": "1"}, "dead agent": STEADY}
+    machine = machines("separate", **settings.get(how, {}))
+    machine.submit_waiting("long")
+    server = stop_both(machine)
+    if how == "second signal":
+        server.terminate()
+    elif how == "dead agent":
+        for process in psutil.Process(machine.process.pid).children():
+            process.kill()
+    assert server.wait(90) == 0
+    assert machine.ledger() == ["begin"]
+
+
+def test_a_server_restarts_without_waiting_for_a_separate_agent_that_goes_on(machines: StartMachine) -> None:
+    machine = machines("separate")
+    machine.submit_waiting("long")
+    assert machine.server.stop() == 0
+    machine.release()
+    with machine.server.start("--separate-agent").client() as client:
+        assert client.wait("long", 60).attempt == 1
+    assert machine.ledger() == ["begin", "end"]
