@@ -15,9 +15,9 @@ Info = Mapping[str, Any]
 
 DURABLE = {"appendfsync": "always", "no-appendfsync-on-rewrite": "no"}
 """The settings with which Redis writes each change to disk before it answers."""
-TURN_ON_AOF = (
-    "set appendonly yes on the running server, with CONFIG SET as in `dts docs deployment`. "
-    "If you set it in redis.conf and restart, Redis starts empty. "
+_TURN_ON_AOF = (
+    "set {settings} on the running server, with CONFIG SET as in `dts docs deployment`. "
+    "If you set appendonly in redis.conf and restart, Redis starts empty. "
     "If a managed service has no such file, like ElastiCache, give it a replica, "
     "and set DTS_REDIS_REPLICAS=1 and DTS_DURABILITY=fast"
 )
@@ -86,6 +86,12 @@ def risks(client: Redis, info: Info, durability: str | None, namespace: str = ""
         yield from _replicas(client, info)
 
 
+def how_to_turn_on_aof(found: Mapping[str, str | None]) -> str:
+    """Return the advice for a server without an append-only file. `found` has its values of settings in DURABLE."""
+    others = [f"{name} {DURABLE[name]}" for name, value in found.items() if value != DURABLE[name]]
+    return _TURN_ON_AOF.format(settings=" and ".join(["appendonly yes", *others]))
+
+
 def config_of(client: Redis, name: str) -> str | None:
     """Return a setting of the server, or None if it does not allow CONFIG GET."""
     try:
@@ -131,30 +137,30 @@ def _eviction(client: Redis, info: Info) -> Iterator[Risk]:
         yield Risk(
             "eviction",
             f"this Redis would evict keys when its memory is full (maxmemory-policy is {policy}), and tasks with them",
-            _how_to_set("maxmemory-policy", "noeviction"),
+            _how_to_set("maxmemory-policy noeviction"),
         )
 
 
-def _how_to_set(name: str, value: str) -> str:
+def _how_to_set(settings: str) -> str:
     return (
-        f"run redis-cli CONFIG SET {name} {value}, then CONFIG REWRITE. "
+        f"run redis-cli CONFIG SET {settings}, then CONFIG REWRITE. "
         "On a managed service, like ElastiCache, set it in the parameter group instead"
     )
 
 
 def _persistence(client: Redis, info: Info) -> Iterator[Risk]:
+    found = {name: config_of(client, name) for name in DURABLE}
     if not info.get("aof_enabled"):
-        advice = TURN_ON_AOF + (_NO_CONFIG_FILE if info.get("config_file") == "" else "") + _HAD_A_FILE
+        advice = how_to_turn_on_aof(found) + (_NO_CONFIG_FILE if info.get("config_file") == "" else "") + _HAD_A_FILE
         yield Risk("persistence", "durability is 'durable', but this Redis keeps no append-only file", advice)
         return
-    found = {name: config_of(client, name) for name in DURABLE}
-    for name, value in found.items():
-        if value not in (None, DURABLE[name]):
-            yield Risk(
-                "persistence",
-                f"durability is 'durable', but with {name} {value} a power cut loses confirmed tasks",
-                _how_to_set(name, DURABLE[name]),
-            )
+    if wrong := [name for name, value in found.items() if value not in (None, DURABLE[name])]:
+        seen = " and ".join(f"{name} {found[name]}" for name in wrong)
+        yield Risk(
+            "persistence",
+            f"durability is 'durable', but with {seen} a power cut loses confirmed tasks",
+            _how_to_set(" ".join(f"{name} {DURABLE[name]}" for name in wrong)),
+        )
     if unknown := [name for name, value in found.items() if value is None]:
         yield Risk(
             "persistence",
