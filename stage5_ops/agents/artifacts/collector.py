@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import PurePosixPath
 
+from stage5_ops.agents.artifacts.server_keys import KeyFinder
 from stage5_ops.agents.artifacts.spool import SpoolWriter
 from stage5_ops.agents.secrets.leaks import LeakFinder
 from stage5_ops.base.agent_api.artifact_paths import LONGEST_PATH, escape_name, is_path
@@ -133,12 +134,15 @@ class Collector:
         if not moved:
             self._writer.reserve(seen.st_size)
         self._leaks.begin_file()
+        keys = KeyFinder()
         digest = hashlib.sha256()
         left = seen.st_size
         # A process that has survived the task could still make the file longer.
         while data := os.read(handle, min(PIECE, left)):
             if self._leaks.finds_secret(data):
                 raise _NotKeptError(Skip.SECRET)
+            if keys.finds_keys(data):
+                raise _NotKeptError(Skip.KEYS)
             if not moved:
                 self._writer.write(data)
             left -= len(data)

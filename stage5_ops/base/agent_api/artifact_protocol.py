@@ -34,6 +34,7 @@ class Skip(StrEnum):
     TOO_MANY = "TOO_MANY"
     NO_SPACE = "NO_SPACE"
     SECRET = "SECRET"  # noqa: S105 - the name of a reason
+    KEYS = "KEYS"
 
 
 REASONS = {
@@ -46,6 +47,8 @@ REASONS = {
     Skip.TOO_MANY: "there are more files than DTS_ARTIFACTS_FILES allows; pack them with tar",
     Skip.NO_SPACE: "the agent's disk is full, or its spool has reached DTS_ARTIFACTS_SPOOL",
     Skip.SECRET: "it contains a secret of this task, and every viewer could download it; keep the secret out of it",
+    Skip.KEYS: "it contains the secret keys of a dts server, and every viewer could download it; "
+    "store it elsewhere, or use `dts backup --without-keys`",
 }
 
 

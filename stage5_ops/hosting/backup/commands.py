@@ -1,6 +1,5 @@
 """`dts backup`, `dts restore` and `dts server resume`."""
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -82,8 +81,6 @@ def backup(
     _refuse_dash(file)
     with _exit_codes(), open_target(ctx, data, redis_url) as target, waiting("connecting …") as progress:
         secret_keys = keys_to_save(target.directory, target.settings.secret_keys) if with_keys else {}
-        if secret_keys:
-            _refuse_artifact(file)
         untrusted = read_untrusted(target.directory.path) if target.directory else None
         with archive_to_save(target, without=without_archive) as archived:
             saved = save(
@@ -98,7 +95,7 @@ def backup(
         locked = unreadable_secrets(target.store, keys_of_secrets(secret_keys))
     _print(saved_report(file, target, saved, list(secret_keys), locked), as_json=as_json)
     if locked and with_keys:
-        raise CommandError(_lacks_keys(file, locked))
+        raise CommandError(_lacks_keys(file, locked, has_directory=bool(target.directory)))
     if saved.manifest.archive and saved.manifest.archive.missing and not allow_missing:
         raise CommandError(
             f"{file} can be restored, but lacks output or files of tasks. Put them back into the archive; if you "
@@ -291,22 +288,14 @@ def _refuse_earlier_format(target: "Target") -> None:
         )
 
 
-def _lacks_keys(file: Path, locked: Sequence[str]) -> str:
+def _lacks_keys(file: Path, locked: Sequence[str], *, has_directory: bool) -> str:
     names = ", ".join(locked[:5]) + (", …" if locked[5:] else "")
+    advice = "Set" if has_directory else "Give the server's data directory with --data, or set"
     return (
-        f"{file} can be restored, but lacks the key of these secrets: {names}. Give the server's data directory with "
-        "--data, or set DTS_SECRET_KEYS to a key file that has it. If that key is lost, set each secret again with "
+        f"{file} can be restored, but lacks the key of these secrets: {names}. {advice} DTS_SECRET_KEYS to a key file "
+        "that has it, and that this user can read. If that key is lost, set each secret again with "
         "`dts secret set NAME`. If you keep a copy of the key file yourself, add --without-keys"
     )
-
-
-def _refuse_artifact(file: Path) -> None:
-    artifacts = os.environ.get("TASK_ARTIFACTS")
-    if artifacts and file.parent.resolve().is_relative_to(Path(artifacts).resolve()):
-        raise click.UsageError(
-            f"{file} is in $TASK_ARTIFACTS, so every viewer could download the secret keys. "
-            "Name a file outside of that directory, or add --without-keys."
-        )
 
 
 def _refuse_dash(file: Path) -> None:

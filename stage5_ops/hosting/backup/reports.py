@@ -1,5 +1,6 @@
 """What `dts backup` and `dts restore` print."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -9,7 +10,7 @@ from common.domain.status import IN_PROGRESS, Status
 from common.domain.task import Task
 from common.store.tasks import TaskStore
 from common.text.formatting import plural
-from stage5_ops.base.data_directory import SECRET_KEYS
+from stage5_ops.base.data_directory import SECRET_KEYS, DataDirectory
 from stage5_ops.base.image import in_image, on_host
 from stage5_ops.base.store.leases import StoredLease
 from stage5_ops.base.target import Target
@@ -37,7 +38,9 @@ def saved_report(file: Path, target: Target, saved: Saved, secret_keys: Sequence
     size = file.stat().st_size
     lines = [f"Backed up {target.name} to {file} ({size:,} bytes): {_contents(saved.manifest)}."]
     lines += _archive_lines(saved.manifest)
-    if secret_keys:
+    if secret_keys and locked:
+        lines.append("It contains secret keys, but not all that its secrets need. Keep it as safe as the server.")
+    elif secret_keys:
         kinds = SECRETS if target.directory else "keys that encrypt secrets, from DTS_SECRET_KEYS"
         lines.append(f"It contains the {kinds}. Keep it as safe as the server itself.")
     elif target.directory:
@@ -203,4 +206,19 @@ def _how_to_start(target: Target) -> str:
     if not target.directory:
         return "start dts on this Redis"
     command = f"dts server{target.option}  # with its earlier options, like --listen, --name and --no-agent"
-    return f"start a container on this volume, with the command: {command}" if in_image() else command
+    variable, note = _redis_variable(target.directory)
+    if in_image():
+        also = f" and {variable}" if variable else ""
+        return f"start a container on this volume{also}, with the command: {command}{note}"
+    return f"{variable} {command}{note}".lstrip()
+
+
+def _redis_variable(directory: DataDirectory) -> tuple[str, str]:
+    """Return the variable that names the directory's external Redis, and a note about it. Neither has a password."""
+    state = directory.state()
+    if not state.redis_url:
+        return "", ""
+    given = state.redis.get("redis_url", "")
+    if given and not {"@", "?"} & set(given):
+        return f"DTS_REDIS_URL={shlex.quote(given)}", ""
+    return "DTS_REDIS_URL=URL", f"; URL is your whole URL of {state.redis_url}, with its password and options"

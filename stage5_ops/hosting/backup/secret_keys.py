@@ -13,16 +13,19 @@ from stage5_ops.hosting.backup.file import KEYS
 
 
 def keys_to_save(directory: DataDirectory | None, key_file: Path | None) -> dict[str, bytes]:
-    """Return the keys for a backup: those of the directory, and those in the `key_file` of DTS_SECRET_KEYS.
+    """Return the keys for a backup: those of the directory, of its server's DTS_SECRET_KEYS, and of `key_file`.
 
-    A `key_file` that can't be read adds nothing, so check the result with `keys_of_secrets`. Raises OSError.
+    A key file that can't be read adds nothing, so check the result with `keys_of_secrets`. Raises OSError.
     """
     files = _read_secret_keys(directory) if directory else {}
     own = keys_of_secrets(files)
-    with suppress(BadSetting):
-        merged = sorted({*own, *(read_keys(key_file) if key_file else ())})
-        if merged != own:
-            files[KEYS + SECRET_KEYS] = "".join([HEADER, *(key.line() for key in merged)]).encode()
+    merged = set(own)
+    of_server = directory.state().secret_keys if directory else ""
+    for path in filter(None, (of_server, key_file)):
+        with suppress(BadSetting):
+            merged.update(read_keys(Path(path)))
+    if merged != set(own):
+        files[KEYS + SECRET_KEYS] = "".join([HEADER, *(key.line() for key in sorted(merged))]).encode()
     return files
 
 

@@ -63,7 +63,8 @@ class NeededDownloads:
 
 
 def _for_agents(listed: protocol.FileList) -> protocol.FileList:
-    """Count the files with secrets instead of naming them, because an agent of 0.25.0 can't read that reason."""
-    named = [skipped for skipped in listed.skipped if skipped.reason is not protocol.Skip.SECRET]
+    """Count the files with secrets or keys without naming them, because an agent of 0.25.0 lacks those reasons."""
+    newer = (protocol.Skip.SECRET, protocol.Skip.KEYS)
+    named = [skipped for skipped in listed.skipped if skipped.reason not in newer]
     more = listed.more_skipped + len(listed.skipped) - len(named)
     return listed.model_copy(update={"skipped": named, "more_skipped": more})

@@ -1,10 +1,13 @@
 """A backup has the keys of its secrets. Without them it exits with 0 only if that was asked for."""
 
+import json
 import zipfile
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from dts_tools.lab.until import until
 from stage5_ops.access.secrets.key_file import add_keys, new_key
 from tests.conftest import OwnRedis
 from tests.stage5.hosting.server.running import ServerProcess
@@ -45,10 +48,12 @@ def test_a_key_file_outside_of_the_data_directory_is_included_or_missed_loudly(f
     add_keys(key_file, lambda found: [new_key(found)])
     with ServerProcess(tmp_path / "old", env={"DTS_SECRET_KEYS": str(key_file)}) as old:
         start_with_secret(old)
-        old.succeeds("backup", file, "--data", old.data)
         del old.env["DTS_SECRET_KEYS"]
+        old.succeeds("backup", file, "--data", old.data)
+        key_file.unlink()
         lacking = old.succeeds("backup", tmp_path / "lacking", "--data", old.data, code=1)
-        assert "lacks the key of these secrets: bank" in lacking
+        assert "lacks the key of these secrets: bank. Set DTS_SECRET_KEYS" in lacking
+        assert "the keys that encrypt secrets" not in lacking
     assert secret_after_restore(file, tmp_path) == VALUE
 
 
@@ -69,10 +74,30 @@ def test_a_backup_of_only_a_redis_needs_the_key_file_or_the_option(
             assert "need their key file" not in new.succeeds("restore", file, "--data", new.data)
 
 
-def test_a_backup_job_keeps_the_keys_out_of_its_artifacts(tmp_path: Path) -> None:
+def test_the_keys_are_not_kept_as_an_artifact_however_they_get_there(tmp_path: Path) -> None:
     with ServerProcess(tmp_path) as server, server.start().client() as client:
-        command = f"dts backup $TASK_ARTIFACTS/dts.backup --data {server.data}"
-        refused = client.wait(client.submit(command), 60)
-        assert (refused.status, refused.result and refused.result.exit_code) == ("FAILED", 2)
-        assert "every viewer could download the secret keys" in client.log(refused)
-        assert client.wait(client.submit(f"{command} --without-keys"), 60).status == "SUCCESS"
+        client.put_secret("bank", VALUE, any_task=True)
+        server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
+        backup = f"dts backup --data '{server.data}'"
+        script = f"""
+            set -e
+            cd "$TASK_ARTIFACTS"
+            {backup} direct
+            cp direct copied
+            cp '{server.data}/keys/secret-keys' key-file
+            {backup} harmless --without-keys
+            for name in copied key-file harmless; do tar cf $name.tar $name; done
+        """
+        task = client.wait(client.submit(script), 120)
+        assert task.result
+        assert task.status == "FAILED"
+        assert "--without-keys" in task.result.error
+
+        def listed() -> dict[str, Any]:
+            return dict(json.loads(server.run("artifacts", task.task_id, "--json").stdout))
+
+        until(lambda: listed()["state"] == "complete", within=60)
+        found = listed()
+    assert [file["path"] for file in found["files"]] == ["harmless", "harmless.tar"]
+    refused = ["copied", "copied.tar", "direct", "key-file", "key-file.tar"]
+    assert {file["path"]: file["reason"] for file in found["skipped"]} == dict.fromkeys(refused, "KEYS")

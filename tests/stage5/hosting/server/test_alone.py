@@ -87,8 +87,7 @@ def test_a_server_with_a_fresh_directory_is_refused_and_can_follow_the_advice(
     error = second.refused()
     assert f"is in {first.data}" in error
     for command in re.findall("`(dts (?:archive|server) .+?)`", error):
-        words = f"{command} --yes" if "archive off" in command else command
-        subprocess.run(words, shell=True, env=second.env, check=True)
+        subprocess.run(command, shell=True, env=second.env, check=True)
     with second.start().client() as client:
         assert client.run(REPORT).status is Status.SUCCESS
 
@@ -112,13 +111,32 @@ def test_a_backup_has_the_archive_and_is_restored_for_another_redis(
     file, url, token = tmp_path / "backup", own_redis().url, first.token
     assert "The archive has 1 task" in first.succeeds("backup", file)
     first.stop()
+    first.env |= IN_MEMORY
     assert "has the data of a server" in first.succeeds(
         "restore", file, "--redis-url", url, "--data", first.data, code=2
     )
     shutil.rmtree(first.data)
     with ServerProcess(tmp_path / "new", env=IN_MEMORY) as new:
         assert "--data NEW" in new.succeeds("restore", file, "--redis-url", url, code=2)
-        new.succeeds("restore", file, "--redis-url", url, "--data", new.data)
+        printed = new.succeeds("restore", file, "--redis-url", url, "--data", new.data)
         assert "DTS_REDIS_URL is not set" in new.refused()
-        new.env["DTS_REDIS_URL"] = url
+        (new.env["DTS_REDIS_URL"],) = re.findall(r"1\. DTS_REDIS_URL=(\S+) dts server --data", printed)
         assert report(new.start(), token) == "42\n"
+
+
+def test_a_restore_refuses_the_redis_that_its_server_would_refuse_and_prints_no_password(
+    first: ServerProcess, own_redis: OwnRedis, tmp_path: Path
+) -> None:
+    file, stock = tmp_path / "backup", own_redis("--user", "dts", "on", ">long-password", "~*", "&*", "+@all")
+    first.start().succeeds("backup", file)
+    with ServerProcess(tmp_path / "new") as new:
+        url = stock.url.replace("://", "://dts:long-password@")
+        restore = ("restore", file, "--redis-url", url, "--data", new.data)
+        refusal = new.succeeds(*restore, code=5)
+        assert "set appendonly yes and appendfsync always on the running server" in refusal
+        assert (stock.client().dbsize(), new.data.exists()) == (0, False)
+
+        new.env |= IN_MEMORY
+        printed = new.succeeds(*restore)
+        assert "DTS_REDIS_URL=URL dts server" in printed
+        assert "long-password" not in refusal + printed
