@@ -20,10 +20,12 @@ def keys_to_save(directory: DataDirectory | None, key_file: Path | None) -> dict
     files = _read_secret_keys(directory) if directory else {}
     own = keys_of_secrets(files)
     merged = set(own)
-    of_server = directory.state().secret_keys if directory else ""
-    for path in filter(None, (of_server, key_file)):
+    paths = [key_file] if key_file else []
+    if directory and (of_server := directory.state().secret_keys):
+        paths.append(Path(of_server))
+    for path in paths:
         with suppress(BadSetting):
-            merged.update(read_keys(Path(path)))
+            merged.update(read_keys(path))
     if merged != set(own):
         files[KEYS + SECRET_KEYS] = "".join([HEADER, *(key.line() for key in sorted(merged))]).encode()
     return files
