@@ -38,7 +38,7 @@ from common.text.phrases import Phrase, id_of, phrase, phrases_in, values_of
 from stage2_zk.scheduler.live_agents import UNREADY
 
 FULL = phrase("agents.full", "are full")
-_SINGULAR = {"are": "is", "have": "has", "run": "runs", "don't": "doesn't"}
+_SINGULAR = {"are": "is", "have": "has", "run": "runs", "refuse": "refuses", "don't": "doesn't"}
 MAX_LISTED_AGENTS = 5
 """How many agents an explanation lists. Further agents are only counted."""
 
@@ -228,7 +228,7 @@ def _why_lacking(lacks: frozenset[str]) -> tuple[str, str]:
     """
     if NOT_TRUSTED in lacks:
         english = (
-            "refuses untrusted tasks; an admin can submit this one, or store its job or schedule. "
+            "refuses untrusted tasks; an admin can submit this one, or store its job or schedule and start it again. "
             "Or give the agent a sandbox, or `--untrusted run`: see `dts docs sandbox`"
         )
         return phrase("agents.untrusted", "refuse untrusted tasks"), phrase("agent.untrusted", english)

@@ -148,6 +148,7 @@ class ScheduleShown(ScheduleDocument):
 
     runs: list[ScheduleRun]
     effective: EffectiveValues | None = None
+    takenOver: bool = False  # noqa: N815  the name in JSON
     skippedDays: list[SkippedDays] = Field(default_factory=list)  # noqa: N815  the name in JSON
     warnings: list[str] = Field(default_factory=list)
 
@@ -170,6 +171,7 @@ class ScheduleWritten(ApiModel):
 
     schedule_id: ScheduleId
     answer: Literal["created", "changed", "unchanged"]
+    taken_over: bool = Field(False, description="an admin has stored it as it was, so it is now trusted")
     paused: bool | str
     effective: EffectiveValues | None = None
     next: list[NextTime]

@@ -96,12 +96,28 @@ def ways_out() -> str:
 
 def sandbox_warnings(store: BasicStore, name: str, tasks: Iterable[TaskSpec]) -> list[str]:
     """Return the warning for the job or schedule with this id, if no admin stores it. Raises Unavailable."""
-    project = read_project_of(store.redis, store.keys, name)
-    return [sandbox_warning()] if AgentPolicies(store).impose_sandbox(tasks, project) else []
+    return sandbox_warnings_by_id(store, {name: tasks}).get(name, [])
 
 
-def sandbox_warning() -> str:
-    """Return what the author of a job or schedule must know if `impose_sandbox` holds."""
+def sandbox_warnings_by_id(store: BasicStore, tasks_by_id: Mapping[str, Iterable[TaskSpec]]) -> dict[str, list[str]]:
+    """Like `sandbox_warnings` for several definitions, with one reading of the agents."""
+    policies = AgentPolicies(store)
+    return {
+        name: [sandbox_warning()]
+        for name, tasks in tasks_by_id.items()
+        if policies.impose_sandbox(tasks, read_project_of(store.redis, store.keys, name))
+    }
+
+
+def sandbox_warning(count: int = 1) -> str:
+    """Return what the author of this many jobs or schedules must know if `impose_sandbox` holds."""
+    if count > 1:
+        english = (
+            "they will run in a sandbox, because no admin stored them. They can't change the machine's files there, "
+            "and don't see home directories, /srv or /var. Let an admin store those that need the machine, and set "
+            "`sandbox: true` in the others"
+        )
+        return phrase("untrusted.sandboxes", english)
     english = (
         "it will run in a sandbox, because no admin stored it. It can't change the machine's files there, and doesn't "
         "see home directories, /srv or /var. If it needs them, let an admin store it; otherwise set `sandbox: true`"

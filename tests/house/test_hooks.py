@@ -36,7 +36,7 @@ from stage5_ops.automation.pauses.warnings import schedule_warnings
 from stage5_ops.automation.reruns.backfills import backfill_warnings, run_now_warnings
 from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.automation.reruns.retries import retry_tasks, retry_workflow
-from stage5_ops.automation.untrusted_work import refuse_if_no_agent_accepts, sandbox_warnings
+from stage5_ops.automation.untrusted_work import refuse_if_no_agent_accepts, sandbox_warnings_by_id
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
 from stage5_ops.migrations.first_start import migrate_at_start
@@ -62,7 +62,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
     checked = {
         _loaded(admit._STAGE_5, Admission),
         _loaded(admit._REFUSE_IF_NO_AGENT_ACCEPTS, refuse_if_no_agent_accepts),
-        _loaded(schedules.SANDBOX_WARNINGS, sandbox_warnings),
+        _loaded(schedules.SANDBOX_WARNINGS, sandbox_warnings_by_id),
         _loaded(workflows.ADMISSION, Admission),
         _loaded(workflows.JOBS, Resolver),
         _loaded(schedules.JOBS, Resolver),

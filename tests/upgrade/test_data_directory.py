@@ -33,7 +33,8 @@ def test_after_a_power_cut_its_result_on_disk_is_stored_and_its_running_task_run
         for process in server.descendants():
             with suppress(psutil.NoSuchProcess):
                 process.kill()
-    with ServerProcess(tmp_path, env=QUICK) as server, server.start().client() as client:
+    # Nothing says who wrote the tasks of that release, so they are untrusted.
+    with ServerProcess(tmp_path, env=QUICK | {"DTS_UNTRUSTED": "run"}) as server, server.start().client() as client:
         ends = [client.wait(task.task_id, 60) for task in (spooled, running)]
         assert [(task.status, task.attempt) for task in ends] == [(Status.SUCCESS, 1), (Status.SUCCESS, 2)]
         assert client.log(spooled.task_id) == runs.read_text() == "once\n"

@@ -68,10 +68,10 @@ PAUSE_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Literal["pause", "res
     "stage5_ops.automation.pauses.warnings:schedule_warnings"
 )
 """Says what else starts the job of a paused schedule, or that the job itself is paused."""
-SANDBOX_WARNINGS = Hook[Callable[[TaskStore, str, Iterable[TaskSpec]], list[str]]](
-    "stage5_ops.automation.untrusted_work:sandbox_warnings"
+SANDBOX_WARNINGS = Hook[Callable[[TaskStore, Mapping[str, Iterable[TaskSpec]]], dict[str, list[str]]]](
+    "stage5_ops.automation.untrusted_work:sandbox_warnings_by_id"
 )
-"""Given the id and the tasks of a schedule that no admin has stored, says whether they run in a sandbox."""
+"""Given the tasks of schedules that no admin has stored, by their ids, says which ones run in a sandbox."""
 STUCK_IDS = Hook[Callable[[TaskStore, Literal["jobs", "schedules"]], Collection[str]]](
     "stage5_ops.system.problems.store:stuck_ids"
 )

@@ -34,6 +34,8 @@ ORIGIN = "jobOrigin"
 """The field of a hash that has `Trust.origin`."""
 SOURCE = "submittedFrom"
 """The field of a workflow, or of a task with `reuse`, that identifies the token or schedule that has created it."""
+UNTRUSTED_INPUT = "untrustedInput"
+"""The field of a hash or grant that has `Trust.untrusted_input`."""
 REUSE_GROUP = "reuseGroup"
 """The field of a grant that has `Task.reuse_group`. It is never stored."""
 
@@ -58,6 +60,8 @@ class Trust:
     input: str = ANY
     withheld: str = ""
     """The names of the needed tasks whose results it does not get, as its error shows them."""
+    untrusted_input: str = field(default="", compare=False, kw_only=True)
+    """If only its input makes it untrusted: the needed tasks that cause this, as its error shows them."""
     written_by: Sequence[str] = ()
     """Who wrote the definitions that it comes from. Only workflows store that."""
     shared: bool = False
@@ -93,6 +97,8 @@ class Trust:
             fields += ["input", self.input]
             if self.withheld:
                 fields += ["withheld", self.withheld]
+        if self.untrusted_input:
+            fields += [UNTRUSTED_INPUT, self.untrusted_input]
         if self.in_rollout:
             fields += [ROLLOUT, "1"]
         if self.submitter:
@@ -125,6 +131,7 @@ class Trust:
             trusted=trusted,
             input=fields.get("input", ANY),
             withheld=fields.get("withheld", ""),
+            untrusted_input=fields.get(UNTRUSTED_INPUT, ""),
             shared=bool(fields.get(SHARED)),
             guest="guest" in fields,
             origin=fields.get(ORIGIN, ""),
@@ -154,7 +161,7 @@ TRUSTED = Trust(trusted=True)
 UNTRUSTED = Trust()
 _BY_ADMIN = Trust(trusted=True, input=FROM_TRUSTED)
 _NOT_TRUSTED = frozenset({NOT_TRUSTED})
-_RARE_FIELDS = ("input", "withheld", SHARED, "guest", ORIGIN, ROLLOUT, SUBTASK, USES_PROGRESS)
+_RARE_FIELDS = ("input", "withheld", UNTRUSTED_INPUT, SHARED, "guest", ORIGIN, ROLLOUT, SUBTASK, USES_PROGRESS)
 
 
 def trust_of(*, by_admin: bool) -> Trust:

@@ -97,8 +97,10 @@ def create_token(context: Context, request: Request) -> Reply:
             projects=wanted.projects or (),
             all_projects=wanted.all_projects,
         )
-    except (NeedsAdmin, NeedsProject):
+    except NeedsAdmin:
         raise
+    except NeedsProject as error:
+        raise Problem(INVALID_BODY, str(error)) from None
     except Rejected as error:
         raise Problem(TOKEN_REFUSED, str(error)) from None
     return Reply(created, 201, {"Cache-Control": "no-store"})

@@ -94,7 +94,7 @@ class Bubblewrap:
     def prepare(self, command: Command) -> "_Prepared | Result":
         with ExitStack() as files:
             try:
-                mounts = self._mounts(command.user, command.paths)
+                mounts = self.mounts(command.user, command.paths)
                 if command.own_cwd and not mounts.has(command.cwd):
                     advice = "Leave `cwd` out, or add the directory to DTS_SANDBOX_SHOW on the agent"
                     return failure(Reason.SPAWN_ERROR, f"cwd: the sandbox does not show {command.cwd!r}. {advice}")
@@ -118,9 +118,10 @@ class Bubblewrap:
     def prefix(self, readable: Sequence[str]) -> list[str]:
         """Return the words that start the command after them as pid 1 of a sandbox, with the caller's environment."""
         user_base = ["--setenv", "PYTHONUSERBASE", self.python.user_base] if self.python.user_base else []
-        return [*self.program, *self._mounts(None, AttemptPaths(tuple(readable))).options(), *user_base]
+        return [*self.program, *self.mounts(None, AttemptPaths(tuple(readable))).options(), *user_base]
 
-    def _mounts(self, user: TaskUser | None, paths: AttemptPaths) -> Mounts:
+    def mounts(self, user: TaskUser | None, paths: AttemptPaths) -> Mounts:
+        """Return the file system of a new sandbox."""
         mounts = Mounts(user.can_enter if user else _can_enter)
         mounts.show([*SYSTEM, *self.python.paths, *self.shown])
         for directory in self._searched(paths):

@@ -13,7 +13,7 @@ from functools import cache
 
 from stage5_ops.agents.users import account
 
-PRIVATE = ("/tmp", "/var/tmp")  # noqa: S108
+PRIVATE = ("/tmp", "/var/tmp", "/dev/shm")  # noqa: S108
 """Empty directories in memory, which the task can write to."""
 READ_ONLY_HOME = f"/{account.READ_ONLY_HOME}"
 """The home of a task that has not asked for a sandbox."""
@@ -42,12 +42,12 @@ class Mounts:
     def show(self, paths: Iterable[str], *, writable: bool = False) -> None:
         """Show these files and directories. Those that don't exist are left out."""
         for path in filter(os.path.exists, paths):
-            self._rules[self._resolve(path, self._links)] = _WRITE if writable else _READ
+            self._rules[_resolve(path, self._link_target, self._links)] = _WRITE if writable else _READ
 
     def hide(self, paths: Iterable[str]) -> None:
         """Hide these files and directories, also if they are in one that is shown."""
         for path in filter(os.path.exists, paths):
-            self._rules[self._resolve(path, {})] = _HIDE
+            self._rules[_resolve(path, self._link_target, {})] = _HIDE
 
     def has(self, directory: str) -> bool:
         """Return whether a task can work in this directory."""
@@ -57,6 +57,10 @@ class Mounts:
     def is_shown(self, path: str) -> bool:
         """Return whether this path of the sandbox is a file of the machine."""
         return self._rule_for(path) != _HIDE
+
+    def leads_to_shown(self, path: str) -> bool:
+        """Like `is_shown`, but follows the links that the sandbox has, like /bin. It looks at no file."""
+        return self.is_shown(_resolve(path, lambda step: self._links.get(step, ""), {}))
 
     def options(self) -> list[str]:
         """Return the options that build the file system."""
@@ -83,27 +87,28 @@ class Mounts:
                 options += ["--symlink", target, path]
         return [*options, *read_only]
 
-    def _resolve(self, path: str, links: dict[str, str]) -> str:
-        """Return the real path, and add the links on the way to `links`."""
-        real, names, followed = "", os.path.abspath(path).split("/"), 0
-        while names:
-            name = names.pop(0)
-            step = f"{real}/{name}"
-            if name in ("", "."):
-                continue
-            if name == "..":
-                real = real.rpartition("/")[0]
-            elif followed < _MOST_LINKS and (target := self._link_target(step)):
-                links[step] = target
-                real, names, followed = "" if target.startswith("/") else real, target.split("/") + names, followed + 1
-            else:
-                real = step
-        return real or "/"
-
     def _rule_for(self, path: str) -> str:
         while path and path not in self._rules:
             path = path.rpartition("/")[0]
         return _HIDE if path in ("", "/") else self._rules[path]
+
+
+def _resolve(path: str, link_target: Callable[[str], str], links: dict[str, str]) -> str:
+    """Return the real path, and add the links on the way to `links`."""
+    real, names, followed = "", os.path.abspath(path).split("/"), 0
+    while names:
+        name = names.pop(0)
+        step = f"{real}/{name}"
+        if name in ("", "."):
+            continue
+        if name == "..":
+            real = real.rpartition("/")[0]
+        elif followed < _MOST_LINKS and (target := link_target(step)):
+            links[step] = target
+            real, names, followed = "" if target.startswith("/") else real, target.split("/") + names, followed + 1
+        else:
+            real = step
+    return real or "/"
 
 
 def _link_target(path: str) -> str:

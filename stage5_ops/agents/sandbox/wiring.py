@@ -11,7 +11,7 @@ from common.features.stage5.trust import REFUSE, RUN, SANDBOX
 from common.features.upgrades import versions
 from stage1_mvp.agent.process import AgentProcess
 from stage5_ops.agents.sandbox.executors import SandboxExecutors
-from stage5_ops.agents.users.task_users import AgentUsers
+from stage5_ops.agents.users.task_users import AgentUsers, Sandboxed
 
 log = logging.getLogger("dts.sandbox")
 
@@ -33,7 +33,9 @@ def support_sandbox(process: AgentProcess, users: AgentUsers) -> None:
         log.log(level, "no sandbox, so this agent refuses %s: %s, then restart the agent", refused, error)
     process.lease_fields["untrusted"] = policy
     if policy != RUN:
-        process.executors = {type_: TrustCheck(executor, policy) for type_, executor in process.executors.items()}
+        process.executors = {
+            type_: TrustCheck(executor, policy, users.sandboxed) for type_, executor in process.executors.items()
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,7 @@ class TrustCheck:
 
     executor: Executor
     policy: str
+    sandboxed: Sandboxed | None = None
 
     def run(self, task: Task, cancelled: Cancellation, output: Output) -> Result:
         if not task.trust.trusted:
@@ -52,4 +55,7 @@ class TrustCheck:
             if not task.spec.sandbox:
                 spec = task.spec.model_copy(update={"sandbox": True})
                 task = replace(task, spec=spec, trust=replace(task.trust, sandbox_imposed=True))
+                # Here the task has only what its author wrote: neither secrets nor the paths of this attempt.
+                if self.sandboxed and (refusal := self.sandboxed.refusal(task)):
+                    return refusal
         return self.executor.run(task, cancelled, output)

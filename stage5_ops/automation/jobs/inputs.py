@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from common.features.stage5.trust import FROM_TRUSTED, NOTHING, UNTRUSTED, Trust, callers_trust
+from common.features.stage5.trust import FROM_TRUSTED, NOTHING, Trust, callers_trust
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
 
@@ -33,12 +33,19 @@ def decide_inputs(workflow: Workflow, is_protected: Callable[[str], bool]) -> Wo
         if own.input and withheld and is_guarded(task):
             allowed_input = FROM_TRUSTED if whole.trusted else NOTHING
             own = Trust(own.trusted, allowed_input, listed(withheld))
-        elif not own.trusted or (own.input and untrusted):
-            own = UNTRUSTED
+        elif not own.trusted:
+            own = Trust(untrusted_input=own.untrusted_input)
+        elif own.input and untrusted:
+            own = Trust(untrusted_input=listed([_described(workflow, need, own_job) for need in untrusted]))
         decided[name] = own
     authors = [who for task in workflow.tasks.values() if task.trust for who in task.trust.written_by]
     tasks = {name: task.with_trust(decided[name]) for name, task in workflow.tasks.items()}
     return workflow.model_copy(update={"tasks": tasks}).with_trust(whole.also_by(authors))
+
+
+def _described(workflow: Workflow, step: str, own_job: str) -> str:
+    run = workflow.tasks[step].job_run
+    return f"{step} (job {run.job_id})" if run and run.job_id not in ("", own_job) else step
 
 
 def listed(names: Sequence[str]) -> str:

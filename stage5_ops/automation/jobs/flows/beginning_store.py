@@ -13,7 +13,7 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.budget import check_budget, within_budget
 from common.features.stage5.flows.steps import StepPlan
 from common.features.stage5.run_warnings import OLDER_REVISION, encode_warnings
-from common.features.stage5.trust import UNTRUSTED, WITHHELD
+from common.features.stage5.trust import UNTRUSTED, UNTRUSTED_INPUT, WITHHELD
 from common.features.workflows.expansion import MACHINE, Agent, AgentSelection, expanded_names
 from common.features.workflows.left_out import left_out_warnings
 from common.features.workflows.rollouts import turn_fields
@@ -169,7 +169,7 @@ class WaitingRun:
 
 def _trust_fields(step: WorkflowTaskSpec) -> dict[str, str]:
     flat = (step.trust or UNTRUSTED).task_fields(needs=bool(step.needs))
-    unset = dict.fromkeys((StoredTask.trusted.name, StoredTask.input.name, WITHHELD), "")
+    unset = dict.fromkeys((StoredTask.trusted.name, StoredTask.input.name, WITHHELD, UNTRUSTED_INPUT), "")
     return unset | dict(zip(flat[::2], flat[1::2], strict=True))
 
 

@@ -150,6 +150,18 @@ def with_time(run: Workflow, schedule_id: str, turn: PendingRun) -> Workflow:
     return run.model_copy(update={"tasks": tasks})
 
 
+def marked_like_a_run(lookup: Lookup, workflow: Workflow, trust: Trust, job_id: str = "") -> Workflow:
+    """Return the workflow of a job or schedule with the marks that its runs have. A real run needs parameters."""
+    own = JobRun(job_id, 0, {}, "") if job_id else None
+    tasks = {
+        name: task.as_run(JobRun(task.job, 0, {}, "")).with_trust(find(lookup, task.job).trust)
+        if task.job
+        else task.as_run(own)
+        for name, task in workflow.tasks.items()
+    }
+    return workflow.model_copy(update={"tasks": tasks}).as_run(own).with_trust(trust)
+
+
 def with_untrusted_params(run: Workflow, written: Workflow, names: Collection[str]) -> Workflow:
     """Return a resolved workflow whose steps are untrusted if they get these parameters, except with `anyInput`."""
     tasks = dict(run.tasks)

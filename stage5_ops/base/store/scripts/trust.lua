@@ -11,8 +11,8 @@ end
 
 -- Called with a new task outside of workflows that needs others. It gets their results, so it is trusted only if they are.
 local function inherit_trust(task, needs)
-  if needs_untrusted(needs) then
-    redis.call('HDEL', task, 'trusted', 'input')
+  if needs_untrusted(needs) and redis.call('HDEL', task, 'trusted', 'input') > 0 then
+    redis.call('HSET', task, 'untrustedInput', 'some tasks that it needs')
   end
 end
 
@@ -59,6 +59,7 @@ local function follow_needs(task)
   elseif not (job and decoded(hmget(space .. 'job:' .. job, 'summary')).anyInput) then
     taint(task.key, task.attempt)
     redis.call('HDEL', task.key, 'input')
+    redis.call('HSET', task.key, 'untrustedInput', 'some tasks that it needs')
   end
 end
 

@@ -48,7 +48,9 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
             """Start the job. Ann's task then reads its environment and its file. Returns the ids of both."""
             run = ann.run_job("dump").run_id
             paths = until(lambda: ann.log(run), 60).strip()
-            return run, ann.submit(f"set +e; cat {paths} | tr '\\0' '\\n'; id -un", user="daemon").task_id
+            # Her paths are relative, because a task that names them would not start.
+            relative = " ".join(f".{path}" for path in paths.split())
+            return run, ann.submit(f"set +e; cd /; cat {relative} | tr '\\0' '\\n'; id -un", user="daemon").task_id
 
         def stop(agent: JoinedAgent, *task_ids: str) -> None:
             admin.cancel(task_ids)
@@ -77,7 +79,8 @@ def test_a_root_agent_keeps_the_secret_of_a_job_from_an_operators_task_with_the_
 def test_a_users_server_keeps_its_token_and_keys_from_the_task_of_an_operator(users_server: ServerProcess) -> None:
     server = users_server.start()
     files = [server.data / "admin-token", server.data / "keys/secret-keys"]
-    command = f"cat {files[0]} {files[1]} || true"
+    # The paths are relative, because an operator's task that names them would not start.
+    command = f"cd /; cat .{files[0]} .{files[1]} || true"
 
     def files_read(client: Client) -> int:
         seen = output_of(client, client.submit(command).task_id)
@@ -116,7 +119,7 @@ def test_no_field_of_a_task_leads_an_operator_to_the_servers_files(tmp_path: Pat
             assert server.token in admin.log(admin.wait(admin.submit(f"cat {file}").task_id, 60).task_id)
             for task in tasks:
                 fields = {name: value for name, value in task.items() if value}
-                ended = ann.wait(ann.submit(**fields).task_id, 60)
+                ended = ann.wait(ann.submit(**fields, sandbox=True).task_id, 60)
                 seen = f"{ended} {ann.log(ended.task_id)}"
                 assert (ended.status.final, server.token in seen, "type=s" in seen) == (True, False, False), task
                 assert not ann.artifacts(ended.task_id)["files"]
@@ -145,7 +148,51 @@ def test_without_bubblewrap_an_admin_notices_nothing_and_an_operator_is_refused(
             ann.run_job("backup")
             assert "its runs can't start" in server.run("doctor", "--data", server.data).stdout
             until(lambda: "refuses untrusted tasks" in str(admin.problems()), within=120, every=1)
+            assert "1 agent refuse " not in str(admin.problems())
     assert ledger.read_text() == "admin\n"
+
+
+@pytest.mark.needs("bwrap", "user namespaces")
+def test_a_crontab_fails_loudly_until_an_admin_takes_it_over(users_server: ServerProcess, tmp_path: Path) -> None:
+    server, (crontab, ledger) = users_server.start(), (tmp_path / name for name in ("crontab", "ledger"))
+    crontab.write_text("# dts-id: dump\n@yearly echo rows 2>/dev/null >> ~/ledger; true\n")
+    (file := tmp_path / "two.json").write_text('{"scheduleId": "two", "cron": "@yearly", "task": {"content": "date"}}')
+    lines = [["import", crontab, "--user", "--replace"], ["apply", file], ["add", "three", "--cron", "@yearly", "date"]]
+
+    def store_all(token: str) -> list[str]:
+        server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": token}
+        return [done.stdout + done.stderr for done in (server.run("schedule", *words) for words in lines)]
+
+    def run_dump() -> Any:
+        return admin.wait(admin.run_schedule("dump"), 60)
+
+    with server.client() as admin:
+        for said in store_all(admin.create_token("ann", "operator")["token"]):
+            assert "it will run in a sandbox" in said, said
+        assert "it names ~/ledger" in str(run_dump())
+        for said in store_all(server.token):
+            assert ("\ttaken over\t" in said, "sandbox" in said) == (True, False), said
+        assert run_dump().status is Status.SUCCESS
+        assert all("\tunchanged\t" in said for said in store_all(server.token))
+    assert ledger.read_text() == "rows\n"
+
+
+@pytest.mark.needs("bwrap", "user namespaces")
+def test_a_step_that_gets_a_sandbox_for_its_input_names_that_input(users_server: ServerProcess, tmp_path: Path) -> None:
+    server = users_server.start()
+    steps = {"a": {"job": "plain"}, "b": {"content": "cat $TASK_NEEDS/a/output >> ~/outer", "needs": ["a"]}}
+    with server.client() as admin, Client(server.url, admin.create_token("ann", "operator")["token"]) as ann:
+        ann.put_job("plain", task={"content": "echo rows"})
+
+        def last_step(**more: Any) -> Any:
+            admin.put_job("outer", workflow={"tasks": steps}, **more)
+            return admin.wait(f"{admin.run_job('outer').run_id}.b", 60)
+
+        error = last_step().result.error
+        assert ("results from a (job plain)" in error, "`anyInput: true`" in error) == (True, True), error
+        assert "no admin wrote" not in error
+        assert last_step(any_input=True).status is Status.SUCCESS
+    assert (tmp_path / "outer").read_text() == "rows\n"
 
 
 def test_a_servers_separate_agent_takes_the_option_and_keeps_it(tmp_path: Path) -> None:

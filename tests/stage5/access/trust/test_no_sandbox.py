@@ -1,5 +1,6 @@
 """An operator's work is refused if no agent would run it, and its author learns if it gets a sandbox."""
 
+import json
 from typing import Any
 
 import pytest
@@ -92,3 +93,25 @@ def test_authors_and_the_doctor_name_a_definition_that_gets_a_sandbox(office: Of
     assert named("ann") == [False] * 3
     office.connect("agent-1", "run")
     assert named("ann", task={"content": "./other"}) == [False] * 3
+
+
+def test_the_doctor_names_an_admins_job_whose_step_gets_a_sandbox_for_its_input(office: Office) -> None:
+    office.connect("agent-1", "sandbox")
+    office.put("ann", "jobs/plain", task=PLAIN)
+    workflow = {"tasks": {"a": {"job": "plain"}, "b": PLAIN | {"needs": ["a"]}}}
+
+    def findings(**more: Any) -> str:
+        office.put("root", "jobs/outer", workflow=workflow, **more)
+        return "".join(str(check) for check in checks(office.store, Settings.load({})) if check.name == "job outer")
+
+    assert "its step b gets untrusted results from a (job plain), so it runs in a sandbox" in findings()
+    assert not findings(anyInput=True)
+    office.put("root", "jobs/plain", task=PLAIN)
+    assert not findings()
+
+
+def test_one_warning_names_all_jobs_of_an_apply(office: Office) -> None:
+    office.connect("agent-1", "sandbox")
+    files = [{"name": f"{name}.json", "text": json.dumps({"jobId": name, "task": PLAIN})} for name in "ab"]
+    applied = office.do("ann", "POST", "apply", source="ops", files=files)
+    assert "job a, job b: they will run in a sandbox" in str(applied)

@@ -90,7 +90,8 @@ def test_without_a_sandbox_untrusted_tasks_are_refused(site: Site, operator: Cli
 def test_a_direct_agent_keeps_only_untrusted_tasks_in_a_sandbox(site: Site, operator: Client) -> None:
     env = {**SANDBOX, "DTS_LEASE": "60", "DTS_SESSION": "60"}
     with DirectAgent("direct", site.home / "direct", env).start(site) as agent, site.client() as admin:
-        command = f"test -e {site.server.data}/admin-token && echo 0 || echo 1"
+        # The path is relative, because an operator's task that names it would not start.
+        command = f"cd /; test -e .{site.server.data}/admin-token && echo 0 || echo 1"
         assert [output_of(client, client.submit(command).task_id) for client in (admin, operator)] == ["0\n", "1\n"]
         agent.stop()
 

@@ -234,6 +234,7 @@ ELSEWHERE = {
     "shell.args-dropped": "common/executors/test_observed.py",
     "shell.args-list": "stage5/automation/apply/test_every_way.py",
     "untrusted.sandbox": "stage5/access/trust/test_no_sandbox.py",
+    "untrusted.sandboxes": "stage5/access/trust/test_no_sandbox.py",
     "work.superseded": "stage5/automation/open_work/test_kinds_of_jobs.py",
 }
 """Messages that come from a run or from other checks than `mistakes_in`, and the tests of their subject."""

@@ -56,7 +56,8 @@ def test_a_busy_system_of_0_2_0_on_redis_goes_on_with_zookeeper_and_kafka(
             goes_on(old, confirmed)
     with ExitStack() as stack:
         servers = stack.enter_context(stage_on_shared_servers(server_address, "5")).borrowed
-        new = system_on(target, tmp_path / "new", stack, dict(servers))
+        # Nothing says who wrote the work of that release, so it is untrusted.
+        new = system_on(target, tmp_path / "new", stack, {**servers, "DTS_UNTRUSTED": "run"})
         store = TaskStore(target.client(), Keys(servers["DTS_NAMESPACE"]))
         assert "long\tRUNNING" in succeeds(new, "restore", file)
         count, fired = sum(store.counts().values()), store.schedule_outcomes()["fired"]

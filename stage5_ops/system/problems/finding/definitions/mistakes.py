@@ -6,7 +6,6 @@ from functools import cache, lru_cache, partial
 
 from common.domain.errors import Rejected
 from common.features.schedules.schedule import Schedule
-from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
 from stage5_ops.automation.calendars.working_days import WorkingDays, read_calendar
@@ -15,7 +14,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.empty_values import empty_values
-from stage5_ops.automation.jobs.references.runs import Lookup, find
+from stage5_ops.automation.jobs.references.runs import Lookup, find, marked_like_a_run
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.system.problems.finding.definitions.outlines import Outline
@@ -98,13 +97,6 @@ def _definition(lookup: Lookup, outline: Outline) -> Job | Schedule:
 
 
 def _marked(lookup: Lookup, outline: Outline, workflow: Workflow) -> Workflow:
-    """Return the workflow with the marks that a run would have. A real run can't be built without its parameters."""
-    own = None if outline.stored else JobRun(outline.id, 0, {}, "")
-    trust = outline.stored.due.trust if outline.stored else find(lookup, outline.id).trust
-    tasks = {
-        name: task.as_run(JobRun(task.job, 0, {}, "")).with_trust(find(lookup, task.job).trust)
-        if task.job
-        else task.as_run(own)
-        for name, task in workflow.tasks.items()
-    }
-    return workflow.model_copy(update={"tasks": tasks}).as_run(own).with_trust(trust)
+    if outline.stored:
+        return marked_like_a_run(lookup, workflow, outline.stored.due.trust)
+    return marked_like_a_run(lookup, workflow, find(lookup, outline.id).trust, outline.id)
