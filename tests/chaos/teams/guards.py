@@ -81,7 +81,7 @@ GUARDS = (
             "acting_as(admin=False)",
             "acting_as(admin=True)",
         ),
-        ("trust: not with untrusted results", f"{JOBS}/inputs.py", " or (own.input and untrusted)", ""),
+        ("trust: not with untrusted results", f"{JOBS}/inputs.py", "elif own.input and untrusted:", "elif False:"),
     ),
     *tested_by(
         "stage5/history/artifacts/test_transfers.py",
