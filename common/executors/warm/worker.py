@@ -66,8 +66,7 @@ class Worker:
         self._code = LoadedCode(settings["roots"])
         self._temporary: list[str] = settings["temporary"]
         """In a sandbox: its folders like /tmp, which are in memory and vanish with it. Outside there are none."""
-        in_memory = [*self._temporary, "/dev/shm"] if self._temporary else []  # noqa: S108
-        self._memory = MemoryGrowth(settings["growth"], settings["memory"], in_memory)
+        self._memory = MemoryGrowth(settings["growth"], settings["memory"], self._temporary)
         self._private = PrivateDirectory(settings["private"])
         self._loop = SharedLoop()
         self._functions: set[str] = set()
