@@ -29,7 +29,7 @@ SET_UP, RUNS, TOKEN = map(str.splitlines, BLOCKS)
 PASSWORDS = {
     "backup-password": "correct horse's $taple",
     "reports-password": "battery-7f3a9c",
-    "build-hook": "b9c1",
+    "build-hook": "b9c1-40e7",
     "settle-token": "5e77c0de",
 }
 SHOP = """
