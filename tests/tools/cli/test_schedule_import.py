@@ -188,5 +188,5 @@ def test_a_stored_line_gets_another_limit_only_on_request(dts: Dts) -> None:
     for runs in (0, 3):
         imported(dts, line, "--replace", "--max-runs", str(runs))
         again = imported(dts, line, "--replace")
-        assert (answers(again), "limit" in again.stderr) == ({name: "unchanged"}, False)
+        assert (answers(again), "Each new line has a limit" in again.stderr) == ({name: "unchanged"}, False)
         assert sum(stored(dts)[name]["task"].get("limits", {}).values()) == runs

@@ -49,8 +49,9 @@ def test_the_printed_link_leads_to_a_chat_that_gets_problems_and_outages(tmp_pat
         server.url, secret = printed_link(terminal).groups()
         assert ">admin</a>" in post("/login/link", link=secret)
         assert secret not in server.errors
-        assert "A chat is saved" in post("/notifications/chat", url=chat.url)
+        post("/notifications/chat", url=chat.url)
         server.env |= {"DTS_API_URL": server.url, "DTS_API_TOKEN": server.token}
+        until(lambda: "dts.chat" in server.succeeds("secret", "list"), within=60)
         assert "secret:dts.chat accepted the test" in server.succeeds("notify", "test")
         with server.client() as client:
             client.submit("true")
