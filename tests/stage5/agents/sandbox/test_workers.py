@@ -124,7 +124,7 @@ def test_the_limit_for_memory_holds(agent: SandboxAgent) -> None:
     assert "memory" in call(agent, "value = len(b'x' * (300 << 20))", memory=100 << 20)[0].error
     second = value(agent, memory=100 << 20)
     # The next call must not be killed for this file.
-    assert value(agent, f"open('/dev/shm/x', 'wb').write(bytes(40 << 20)); {WORKER}", memory=100 << 20) == second
+    assert value(agent, f"open('/dev/shm/.cache', 'wb').write(bytes(40 << 20)); {WORKER}", memory=100 << 20) == second
     assert value(agent, memory=100 << 20) not in (first, second)
 
 

@@ -44,7 +44,7 @@ def test_the_admin_token_is_printed_or_the_way_to_get_one(directory: DataDirecto
     command = ["admin-token", "--data", str(directory.path)]
     assert "Start `dts server`" in str(CliRunner().invoke(server, command).exception)
     directory.create()
-    assert f"--role admin --data {directory.path}" in str(CliRunner().invoke(server, command).exception)
+    assert f"--role admin --all-projects --data {directory.path}" in str(CliRunner().invoke(server, command).exception)
     directory.admin_token.write_text("secret\n")
     assert CliRunner().invoke(server, command).stdout == "secret\n"
     assert json.loads(CliRunner().invoke(server, [*command, "--json"]).stdout) == {"token": "secret"}

@@ -154,6 +154,8 @@ def test_a_server_restarts_its_parts_and_its_store_while_it_waits(machines: Star
     with machine.server.start().client() as client:
         task = client.task("long")
         assert (task.status, task.attempt, client.log("long")) == (Status.SUCCESS, 1, "done\n")
+        # If the upload met the restarting store, the agent has kept the file for its next start.
+        until(lambda: client.artifacts("long")["state"] == "complete", within=60)
         assert b"".join(client.read_artifact("long", "report")) == b"kept\n"
 
 
