@@ -58,9 +58,12 @@ def test_the_supplied_unit_lets_an_agent_keep_its_password_from_tasks(settings: 
     with roles(tmp_path, settings) as system, ExitStack() as cleanup, Client(system.url, system.token) as client:
         system.start("manager-1", "scheduler-1", "api-1")
         env = {"PATH": os.environ["PATH"], "HOME": str(home), "DTS_HOME": str(home), **settings}
+        # This Redis has no files.
+        env["DTS_DURABILITY"] = "fast"
         agent = start(["stage5_ops", "agent"], env, tmp_path, tmp_path / "agent.log", wrapper=as_in_the_unit)
         cleanup.callback(agent.wait)
         cleanup.callback(agent.terminate)
+        until(client.agents, WITHIN)
 
         assert client.run("echo 1 > file && mkdir -m 500 folder").status == "SUCCESS"
         assert client.run("sleep 60", timeout=0.2).status == "FAILED"
