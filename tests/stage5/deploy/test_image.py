@@ -146,6 +146,31 @@ def test_a_team_follows_the_page_and_loses_nothing_to_a_kill(host: ContainerHost
     api.check_secret("worker-1")
 
 
+def test_the_defaults_leak_nothing_and_a_stop_waits(host: ContainerHost) -> None:
+    (bare,) = re.findall(r"^docker run .*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    host.run(re.findall(r"docker exec \w+ dts login .*", start(host, bare))[0])
+    dts = "docker exec -i dts dts"
+    assert "at least 6 bytes" in host.run(f"! echo short | {dts} secret add pin --any-task 2>&1")
+    host.run(f"echo a-long-password | {dts} secret add db --any-task")
+    dump = shlex.quote("env > $TASK_ARTIFACTS/env")
+    assert "contains a secret" in host.run(f"! {dts} submit --wait --secret KEY=db {dump} 2>&1")
+    assert "DTS_SMTP_URL is not set" in host.run(f"! {dts} submit --notify mailto:ops@localhost true 2>&1")
+
+    host.run(f"{dts} submit --task-id slow --env PGPASSWORD=hunter22 'until [ -e /tmp/go ]; do sleep 0.1; done'")
+    viewer = host.run(f"{dts} token add ann --role viewer").strip()
+    seen = host.run(f"curl -sS --insecure -H 'Authorization: Bearer {viewer}' {URL}/api/v1/tasks/slow")
+    assert json.loads(seen)["env"] == {"PGPASSWORD": "***"}
+
+    until(lambda: json.loads(host.run(f"{dts} get slow --json"))["status"] == "RUNNING", WITHIN, every=1)
+    host.run("docker kill --signal TERM dts")
+    wait_for_log(host, "waiting for 1 running tasks: slow")
+    host.run("docker exec dts touch /tmp/go")
+    assert host.run("docker wait dts") == "0\n"
+    host.run("docker start dts")
+    task = until(lambda: json.loads(host.run(f"{dts} get slow --json")), WITHIN, every=1)
+    assert (task["status"], task["attempt"]) == ("SUCCESS", 1)
+
+
 def test_the_small_compose_file_is_healthy_after_the_advice_for_a_mounted_folder(host: ContainerHost) -> None:
     service = yaml.safe_load((ROOT / "stage5_ops/deploy/compose.server.yaml").read_text())["services"]["server"]
     program, *arguments = [*service["entrypoint"], *service["command"]]
