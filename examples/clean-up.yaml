@@ -14,6 +14,5 @@ schedule:
   cron: 30 4 * * *
   timezone: Europe/Berlin
   params: {delete: true}
-  notify: mailto:ops@example.com
-# Also sends a message if the run has not even started by 06:30.
+# Tells the team's chat if the run has not even started by 06:30.
 lateAfter: 2h

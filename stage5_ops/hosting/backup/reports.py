@@ -218,8 +218,7 @@ def _redis_variable(directory: DataDirectory) -> tuple[str, str]:
     state = directory.state()
     if not state.redis_url:
         return "", ""
-    recorded = state.redis
-    given = recorded.get("redis_url", "")
+    given = state.redis_settings.get("redis_url", "")
     if given and not {"@", "?"} & set(given):
         return f"DTS_REDIS_URL={shlex.quote(given)}", ""
     return "DTS_REDIS_URL=URL", f"; URL is your whole URL of {state.redis_url}, with its password and options"
