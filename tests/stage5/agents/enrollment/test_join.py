@@ -99,9 +99,14 @@ def test_each_task_api_makes_room_for_more_agents(api: ConsoleApp, admin: str, b
         def answer(agent: str) -> str:
             return enrollment.join_agent(agent, digest, hash_secret(agent), "")["answer"]
 
-        registry.register("live-apis", "first", {"boot": "a"})
+        def start_api(name: str) -> None:
+            # A thread creates the entry.
+            registry.register("live-apis", name, {"boot": name})
+            until(lambda: name in registry.members("live-apis"))
+
+        start_api("first")
         assert answer("db1") == "FULL"
-        registry.register("live-apis", "second", {"boot": "b"})
+        start_api("second")
         assert answer("db1") == "OK"
         assert answer("db2") == "FULL"
 
