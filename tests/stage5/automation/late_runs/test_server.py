@@ -36,7 +36,7 @@ def test_a_kill_between_the_mark_and_its_notification_loses_and_repeats_nothing(
 def test_the_example_is_late_if_no_agent_can_run_it(own_site: Site, tmp_path: Path) -> None:
     with receiving() as receiver, own_site.client() as client:
         text = (ROOT / "examples" / "clean-up.yaml").read_text()
-        text = text.replace("lateAfter: 2h", "lateAfter: 1s").replace("mailto:ops@example.com", receiver.url)
+        text = text.replace("lateAfter: 2h", f"lateAfter: 1s\nnotify: {receiver.url}")
         # Its schedule must not start a run during the test.
         text = text.replace("  timezone:", "  paused: true\n  timezone:")
         (tmp_path / "clean-up.yaml").write_text(text)
