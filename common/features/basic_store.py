@@ -3,7 +3,7 @@
 from typing import TypeVar
 
 from common.features.audit.retention import AuditRetention
-from common.features.notifications.receivers import ReceiverCheck
+from common.features.notifications.receivers import DeadReceiverCheck
 from common.features.upgrades.store import Features
 from common.store.core import CoreStore
 
@@ -13,7 +13,7 @@ Store = TypeVar("Store", bound="BasicStore")
 class BasicStore(CoreStore, AuditRetention, Features):
     """A CoreStore that also trims the audit log, and refuses the features that a process lacks."""
 
-    dead_receivers: ReceiverCheck | None = None
+    dead_receivers: DeadReceiverCheck | None = None
     """Task-managers of stage 5 set it, because only they know where notifications can be sent."""
 
     def extended(self, wanted: type[Store]) -> Store:

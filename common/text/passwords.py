@@ -187,7 +187,8 @@ def _merged(spans: Iterable[Span]) -> list[Span]:
 
 
 def _with_hidden(text: str, spans: Iterable[Span]) -> str:
-    parts, at = [], 0
+    parts = []
+    at = 0
     for start, end in spans:
         parts += [text[at:start], HIDDEN]
         at = end

@@ -91,7 +91,8 @@ def _move_entries(source: str, target: str) -> None:
     # A call may have changed the mode.
     os.chmod(source, 0o700)
     for name in os.listdir(source):
-        old, new = f"{source}/{name}", f"{target}/{name}"
+        old = f"{source}/{name}"
+        new = f"{target}/{name}"
         try:
             os.rename(old, new)
         except PermissionError:

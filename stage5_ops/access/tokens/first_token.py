@@ -1,4 +1,4 @@
-"""FirstTokenHint: tells the operator of a new API how to get the token without which nobody can use it."""
+"""FirstTokenHint: logs how to create the first token, because an API without one refuses every client."""
 
 import logging
 

@@ -179,7 +179,8 @@ class _Prepared:
         waiting, begin = os.pipe()
         try:
             program, *words = command.argv
-            argv, descriptors = [program, "--args", str(waiting), *words], (*command.descriptors, waiting)
+            argv = [program, "--args", str(waiting), *words]
+            descriptors = (*command.descriptors, waiting)
             waits = replace(command, argv=argv, descriptors=descriptors)
             return _Waiting(spawn(waits, output, stdin=self.leftovers[1]), begin)
         except BaseException:
@@ -204,7 +205,9 @@ class _Waiting(PausedProcess):
     """bwrap before its first fork. So all processes of the sandbox inherit its control group and its OOM score."""
 
     def __init__(self, process: Process, begin: int) -> None:
-        self.pid, self.exited, self.reap = process.pid, process.exited, process.reap
+        self.pid = process.pid
+        self.exited = process.exited
+        self.reap = process.reap
         self._begin = begin
 
     def begin(self) -> None:

@@ -1,6 +1,6 @@
 """DeadReceivers: refuses the receivers that can get no message, when somebody writes them.
 
-A receiver takes the place of the team's chat. If it can never work, nobody hears of a failure.
+A job's receiver gets its messages instead of the team's chat, so a dead one would hide the job's failures.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -31,7 +31,7 @@ _HOSTS_KEPT = 1000
 
 
 class DeadReceivers:
-    """A ReceiverCheck with the settings of a task-manager. Thread-safe; raises Unavailable."""
+    """A DeadReceiverCheck with the settings of a task-manager. Thread-safe; raises Unavailable."""
 
     def __init__(self, store: TaskStore, settings: Settings, clock: Clock) -> None:
         """Raises BadSetting if DTS_NOTIFY_URL has such a receiver."""

@@ -21,7 +21,7 @@ def test_only_its_own_line_gets_the_password(own_site: Site, tmp_path: Path) -> 
     (tmp_path / "crontab").write_text(CRONTAB)
     with open_shell(tmp_path, own_site.server.env) as shell, own_site.client() as client:
         advice = shell.run("dts schedule import crontab --user --max-runs 1 2>&1 | cat")
-        # What an earlier release has imported is taken over.
+        # The jobs take over the schedules that an earlier release has imported.
         shell.run("dts schedule import crontab --user --max-runs 1 --not-secret PGPASSWORD")
         shell.run("dts schedule pause printenv")
         for command in re.findall(r"^  (dts [^#\n]*)", advice, re.MULTILINE):
