@@ -1,4 +1,4 @@
-# `make` says what there is. Needed: make, and Python >= 3.11 with pip. uv is used where it is installed;
+# `make` says what there is. Needed: make, and Python >= 3.15 with pip. uv is used where it is installed;
 # `make UV= ...` does without it, `make PYTHON=/path/to/python3 ...` chooses the interpreter.
 
 UV ?= uv

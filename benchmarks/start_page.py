@@ -16,6 +16,7 @@ from common.domain.term import Term
 from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from dts_tools.output.console import print_table
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.console.caching_service import FRESH
 from tests.stage5.automation.jobs.random_runs.clock import DAY, MovedClock
 from tests.stage5.automation.open_work import nights as sample
@@ -31,6 +32,9 @@ def play_night(nights: sample.Nights, clock: MovedClock, jobs: int, *, is_bad: b
     for number, task_id in enumerate(task_ids):
         result = failed(1, "no space left") if is_bad and number % 10 == 0 else None
         nights.backend.ends(nights.backend.run(task_id), result)
+    # A task-manager does this within seconds.
+    while Updates(nights.store).catch_up():
+        pass
 
 
 def commands(redis: Redis) -> int:

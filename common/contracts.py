@@ -9,7 +9,7 @@ may start, which an agent must pass before it runs the attempt.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.result import Result
@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Message(Generic[T]):
+class Message[T]:
     """A message from a queue: its decoded body, and an id that stays the same if it is delivered again."""
 
     id: str
@@ -132,7 +132,7 @@ class Dispatches(Protocol):
     Lost or repeated messages do no harm: the start gate decides what runs.
     """
 
-    def publish(self, orders: "Sequence[Order]") -> None:
+    def publish(self, orders: Sequence[Order]) -> None:
         """Send messages, and wait until they are stored. Raises Unavailable, or Unanswered if some may be stored."""
         ...
 
@@ -302,7 +302,7 @@ class Orders(Dispatches, Protocol):
 class Beats(Protocol):
     """Reads the heartbeats of all agents and keeps the newest of each."""
 
-    def look(self, timeout: float) -> "Mapping[str, tuple[Heartbeat, float]]":
+    def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
         """Return each agent's newest heartbeat and its age in seconds. Waits up to `timeout` seconds for newer ones."""
         ...
 
@@ -334,19 +334,19 @@ class Bus(Protocol):
         """Return the sender of control messages, for the leading scheduler."""
         ...
 
-    def inbox(self, agent: str) -> "Inlet[Order]":
+    def inbox(self, agent: str) -> Inlet[Order]:
         """Return an agent's queue of control messages. It delivers only those sent after it was opened."""
         ...
 
-    def status(self, manager: str = "") -> "Queue[StatusUpdate]":
+    def status(self, manager: str = "") -> Queue[StatusUpdate]:
         """Return the queue of status updates, which task-managers share. Agents only `put`, and need no name."""
         ...
 
-    def logs(self, manager: str = "") -> "Queue[LogUpdate]":
+    def logs(self, manager: str = "") -> Queue[LogUpdate]:
         """Return the queue of task output for task-managers. It is separate, so that output never delays `status`."""
         ...
 
-    def beat(self, beat: "Heartbeat") -> None:
+    def beat(self, beat: Heartbeat) -> None:
         """Publish one heartbeat. Raises Unavailable; safe to use from many threads."""
         ...
 

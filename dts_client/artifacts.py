@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import TypedDict, cast
+from typing import Any, TypedDict, cast
 from urllib.parse import quote
 
 from dts_client.api import TaskOrId, id_of
@@ -101,7 +101,7 @@ def save_lists(
     progress: Progress | None,
 ) -> list[Path]:
     """Like `save_files`, for several tasks. The key of each list is put before its paths, like "build/"."""
-    files = {
+    files: dict[Path, Any] = {
         _target(directory, prefix + file["path"]): file | {"taskId": listed["taskId"], "attempt": listed["attempt"]}
         for prefix, listed in lists.items()
         for file in listed["files"]

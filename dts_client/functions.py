@@ -86,7 +86,8 @@ class Function(Wrapper, Generic[P, R]):
         """Like `submit`, for asyncio."""
         import asyncio
 
-        return await asyncio.to_thread(self.submit, *args, **kwargs)
+        submitted: FunctionTask[Any] = await asyncio.to_thread(self.submit, *args, **kwargs)
+        return submitted
 
     # Python's types can't say "each argument, or a step of it", so the first three are spelled out, and two for lists.
     @overload

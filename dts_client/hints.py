@@ -210,7 +210,10 @@ def _applied(kind: Any, args: Any, scope: Scope) -> Iterator[Option]:
     from typing import get_origin
 
     form, hints = _form(kind), [Hint.of(arg, scope) for arg in args]
-    if form in ("Union", "UnionType", "Optional"):
+    # An alias like `list[T] | None` has the name of its form, so this comes first.
+    if get_origin(kind) and getattr(kind, "__parameters__", ()):
+        yield from _options(kind, {**scope, **_variables(kind, hints)})
+    elif form in ("Union", "UnionType", "Optional"):
         yield from (option for hint in hints for option in hint.options())
     elif form in ("Annotated", "Final", "Required", "NotRequired", "ReadOnly", "Awaitable", "Coroutine") and hints:
         yield from hints[-1 if form == "Coroutine" else 0].options()
@@ -222,8 +225,6 @@ def _applied(kind: Any, args: Any, scope: Scope) -> Iterator[Option]:
         yield from _options(kind.__supertype__, scope)
     elif type(kind).__name__ == "TypeAliasType":
         yield from _options(kind.__value__, {**_module_scope(kind.__module__), **_variables(kind, hints)})
-    elif get_origin(kind) and getattr(kind, "__parameters__", ()):
-        yield from _options(kind, {**scope, **_variables(kind, hints)})
     else:
         yield get_origin(kind) or kind, hints
 

@@ -3,7 +3,7 @@
 import threading
 import uuid
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -56,10 +56,6 @@ class Run:
     """What it has lost, like a machine that was left out."""
     number: int = 0
     """The 42 of `release#42`. 0 for runs from before 0.7.0."""
-    repeats: tuple[str, ...] = field(default=(), kw_only=True)
-    """From `run_job`: a sentence about each piece of work that it does a second time."""
-    note: str = field(default="", kw_only=True)
-    """From `run_job`: a sentence if a schedule will ask for the same work later."""
 
 
 class Jobs:
@@ -83,9 +79,9 @@ class Jobs:
 
         Calls with the same `request_id` start one run. Without one it gets a random one, so that a lost answer never
         starts a second run; Unanswered names it. Raises Refused if there is no such job or a parameter is wrong.
-        The run's `repeats` name the work that it repeats. With `followers=False`, it starts no jobs that follow it.
+        With `followers=False`, it starts no jobs that follow it.
 
-        If the job has `once` and this work is done or in progress, it raises Refused with the code ALREADY_DONE.
+        If each day of the job counts, a day that is done or in progress raises Refused with the code ALREADY_DONE.
         An operator can insist with `again=True`, which is recorded in the audit log.
         """
         self._refuse_rounding(job_id, params or {})
@@ -107,9 +103,7 @@ class Jobs:
             raise Unanswered(f"run {run_id} was started, but can't be read now: {error}") from error
         # If an id made here is known, an earlier try of this call has started the run.
         existed = bool(request_id and started.get("existed"))
-        repeats = tuple(started.get("warnings", ()))
-        note = started.get("note") or ""
-        return replace(run, existed=existed, warning=started.get("warning") or "", repeats=repeats, note=note)
+        return replace(run, existed=existed, warning=started.get("warning") or "")
 
     def _refuse_rounding(self, job_id: str, params: Mapping[str, Any]) -> None:
         for name, value in params.items():

@@ -1,4 +1,4 @@
-"""Insists on work that a job with `once` refuses to do again."""
+"""Insists on work that the server refuses to do again."""
 
 from collections.abc import Callable
 from typing import TypeVar
@@ -18,7 +18,10 @@ def start_once(http: Http, start: Callable[[], T], *, again: bool) -> T:
     try:
         return start()
     except Refused as refused:
-        if not again or refused.code != ALREADY_DONE:
+        if refused.code != ALREADY_DONE:
+            raise
+        if not again:
+            refused.add_note("To do it again, an operator can pass again=True.")
             raise
         work = {"jobId": refused.problem["jobId"], "workId": refused.problem["workId"]}
         work["reason"] = str(refused)[:LONGEST_REASON]

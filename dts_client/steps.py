@@ -298,7 +298,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
 def _undone_steps(undoes: object, function: str) -> tuple[Step[object], ...]:
     if undoes is None:
         return ()
-    steps = undoes if isinstance(undoes, Sequence) and not isinstance(undoes, str) else [undoes]
+    steps: Sequence[Any] = undoes if isinstance(undoes, Sequence) and not isinstance(undoes, str) else [undoes]
     if odd := [step for step in steps if not isinstance(step, Step)]:
         advice = "Keep the step in a variable, like deploy = install.step(), and write undoes=[deploy]"
         shown = f"the function {odd[0].__name__}" if hasattr(odd[0], "__name__") else f"{odd[0]!r:.60}"

@@ -63,7 +63,7 @@ FENCE_RESTARTS = 0.5
 class RedisClientFactory:
     """Creates the Redis clients of one process, like `common.transports.redis.client.connect`."""
 
-    def __init__(self, cluster: "Cluster", process: SimulatedProcess, server: str = "redis") -> None:
+    def __init__(self, cluster: Cluster, process: SimulatedProcess, server: str = "redis") -> None:
         self._cluster, self._process = cluster, process
         self._server = cluster.servers.get(server) or cluster.servers["redis"]
         self._line = cluster.network.line(process, self._server)
@@ -71,7 +71,7 @@ class RedisClientFactory:
     def __call__(self, *, blocking: bool = False, repeats: int = 2, answer_within: float = 3.0) -> SimulatedRedis:
         return SimulatedRedis(self._line, self._server, blocking=blocking, repeats=repeats, answer_within=answer_within)
 
-    def at(self, server: str) -> "RedisClientFactory":
+    def at(self, server: str) -> RedisClientFactory:
         """Return the same for another server, or for the main Redis if the cluster has no such server."""
         return RedisClientFactory(self._cluster, self._process, server)
 
@@ -79,7 +79,7 @@ class RedisClientFactory:
 class SimulatedMember:
     """A member of the cluster: a role, and the process that runs it now. It can be killed and started again."""
 
-    def __init__(self, cluster: "Cluster", name: str, role: str) -> None:
+    def __init__(self, cluster: Cluster, name: str, role: str) -> None:
         self.cluster, self.name, self.role = cluster, name, role
         self.process = SimulatedProcess(name)
         self.process.dead = True

@@ -134,7 +134,7 @@ def _allow_only(mode: str, *others: str) -> None:
             raise click.UsageError(f"--{mode} can't be combined with {option.opts[0]}; leave one of them out")
 
 
-def _run_seeds(order: "SimulationRequest", minutes: float | None, *, as_json: bool) -> ExitCode:
+def _run_seeds(order: SimulationRequest, minutes: float | None, *, as_json: bool) -> ExitCode:
     from dts_simulation.worker_pool import WorkerFailed, run_seeds
 
     begun, found = time.monotonic(), list["Outcome"]()
@@ -160,7 +160,7 @@ def _run_seeds(order: "SimulationRequest", minutes: float | None, *, as_json: bo
     return ExitCode.FAILED if bad else ExitCode.OK
 
 
-def _summary(found: "Sequence[Outcome]", seconds: float) -> "dict[str, object]":
+def _summary(found: Sequence[Outcome], seconds: float) -> dict[str, object]:
     return {
         "seeds": len(found),
         "seconds": round(seconds, 2),
@@ -169,7 +169,7 @@ def _summary(found: "Sequence[Outcome]", seconds: float) -> "dict[str, object]":
     }
 
 
-def _show(found: "Sequence[Outcome]", seconds: float, order: "SimulationRequest") -> None:
+def _show(found: Sequence[Outcome], seconds: float, order: SimulationRequest) -> None:
     bad = [result for result in found if result["violations"]]
     for result in bad:
         _show_violation(result, order)
@@ -184,7 +184,7 @@ def _show(found: "Sequence[Outcome]", seconds: float, order: "SimulationRequest"
         print_note(Cell("No violation.", "green"))
 
 
-def _show_violation(one: "Outcome", order: "SimulationRequest") -> None:
+def _show_violation(one: Outcome, order: SimulationRequest) -> None:
     least = one["least"]
     print_line(f"Seed {one['seed']}: {len(one['violations'])} violations")
     for violation in least["violations"][:5]:

@@ -24,7 +24,7 @@ class Disk:
     def __init__(self) -> None:
         self.files: dict[str, File] = {}
 
-    def at(self, path: str) -> "DiskPath":
+    def at(self, path: str) -> DiskPath:
         return DiskPath(self, path)
 
 
@@ -34,13 +34,13 @@ class DiskPath:
     def __init__(self, disk: Disk, path: str) -> None:
         self.disk, self.path = disk, path
 
-    def __truediv__(self, name: str) -> "DiskPath":
+    def __truediv__(self, name: str) -> DiskPath:
         return DiskPath(self.disk, f"{self.path}/{name}")
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, DiskPath) and other.path == self.path
 
-    def __lt__(self, other: "DiskPath") -> bool:
+    def __lt__(self, other: DiskPath) -> bool:
         return self.path < other.path
 
     def __hash__(self) -> int:
@@ -52,14 +52,14 @@ class DiskPath:
     def mkdir(self, *_: object, **__: object) -> None:
         """Do nothing: a directory exists as soon as there is a file in it."""
 
-    def iterdir(self) -> Iterator["DiskPath"]:
+    def iterdir(self) -> Iterator[DiskPath]:
         start = f"{self.path}/"
         return iter([DiskPath(self.disk, path) for path in self.disk.files if path.startswith(start)])
 
     def unlink(self, missing_ok: bool = False) -> None:
         self.disk.files.pop(self.path, None)
 
-    def open(self, _: str = "rb") -> "OpenFile":
+    def open(self, _: str = "rb") -> OpenFile:
         return OpenFile(self.disk.files[self.path])
 
 

@@ -87,7 +87,7 @@ class SimulatedConnection:
             response: Response = self._exchange.ask(api, path, (agent, self._credential, body), timeout)
             if (api, agent) in network.cut:
                 raise EOFError
-        except (EOFError, TimeoutError):
+        except EOFError, TimeoutError:
             if (api, agent) in network.cut and loop.random.random() < 0.5:
                 # The packets are dropped, so only the time limit ends the wait.
                 loop.sleep(max(0.0, end - loop.now))

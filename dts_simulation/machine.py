@@ -36,7 +36,7 @@ class WakingCancelToken(CancelToken):
 class SimulatedCommand:
     """A running command of a task. It writes its start and end to a journal that the roles don't know."""
 
-    def __init__(self, machine: "Machine", task: Task, seconds: float, code: int) -> None:
+    def __init__(self, machine: Machine, task: Task, seconds: float, code: int) -> None:
         self.machine, self.task, self.code = machine, task, code
         self.alive, self.over = True, Event()
         self.pid = machine.next_pid()

@@ -62,7 +62,7 @@ class Network:
         self.cut: set[tuple[str, str]] = set()
         """Pairs of names (source, target) without a connection."""
 
-    def line(self, process: SimulatedProcess, server: NetworkServer) -> "NetworkConnection":
+    def line(self, process: SimulatedProcess, server: NetworkServer) -> NetworkConnection:
         return NetworkConnection(self, process, server)
 
 

@@ -122,7 +122,7 @@ class Plan:
     """Whether its faults are no reason to repeat any command of a direct agent."""
 
     @classmethod
-    def over_years(cls, seed: int, leaps: int = 60) -> "Plan":
+    def over_years(cls, seed: int, leaps: int = 60) -> Plan:
         """Return a plan with a nightly schedule in Berlin. The store's clock leaps ahead by up to 3 weeks at a time."""
         random = Random(f"years {seed}")
         faults = [Fault(3.0 + 4 * n, "leap", "redis", random.uniform(3600, 21 * 86_400)) for n in range(leaps)]
@@ -130,7 +130,7 @@ class Plan:
         return cls(seed, 2, ClusterSize(agents=1, tasks=0), faults, times)
 
     @classmethod
-    def with_wrong_clock(cls, seed: int, stage: int = 4) -> "Plan":
+    def with_wrong_clock(cls, seed: int, stage: int = 4) -> Plan:
         """Return a plan in which the store's clock jumps ahead, is corrected, and then takes a small step back.
 
         Some processes are killed just before the correction, so their leases and locks have times of the wrong clock.
@@ -147,7 +147,7 @@ class Plan:
         return cls(seed, stage, sizes, [wrong, *kills, step], times)
 
     @classmethod
-    def with_broken_bus(cls, seed: int, stage: int = 4) -> "Plan":
+    def with_broken_bus(cls, seed: int, stage: int = 4) -> Plan:
         """Return a plan in which reports don't arrive for over a minute. Meanwhile tasks end within their limits."""
         random = Random(f"bus {seed}")
         at = random.uniform(7, 8)
@@ -173,7 +173,7 @@ class Plan:
         return cls(seed, stage, sizes, faults, {"every": "1h"}, kinds=kinds, only_delays=True)
 
     @classmethod
-    def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize(), *, lists: bool = True) -> "Plan":
+    def of(cls, seed: int, stage: int = 4, sizes: ClusterSize = ClusterSize(), *, lists: bool = True) -> Plan:
         """Return the plan for a seed. Without `lists`, no seed has workflows with `forEach`."""
         random = Random(f"plan {seed}")
         members = [name for name, _ in sizes.members(stage)]
@@ -190,7 +190,7 @@ class Plan:
             return replace(plan, lists=LISTS, faults=sorted([*faults, *(_crash(random, point) for point in RESOLVER)]))
         return plan
 
-    def without(self, fault: Fault) -> "Plan":
+    def without(self, fault: Fault) -> Plan:
         """Return the same plan without this fault."""
         return replace(self, faults=[other for other in self.faults if other is not fault])
 

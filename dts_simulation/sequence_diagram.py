@@ -45,7 +45,7 @@ class SequenceDiagram:
         """Draw the names of the columns."""
         self._draw(" " * 9 + self._lanes.head.rstrip())
 
-    def __call__(self, event: "TraceEvent") -> None:
+    def __call__(self, event: TraceEvent) -> None:
         """Draw one event."""
         at, source, target, what, fate, about = event
         if target and not (fate or what in SHOWN):

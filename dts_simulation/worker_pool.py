@@ -68,7 +68,7 @@ def environment() -> dict[str, str]:
 
 
 @contextmanager
-def _processes(order: SimulationRequest, count: int, read: Callable[["subprocess.Popen[str]"], None]) -> Iterator[None]:
+def _processes(order: SimulationRequest, count: int, read: Callable[[subprocess.Popen[str]], None]) -> Iterator[None]:
     """Run `count` worker processes during the `with` block, each with a thread that calls `read`."""
     last = order.first + order.seeds - 1
     started = [
@@ -100,7 +100,7 @@ def _processes(order: SimulationRequest, count: int, read: Callable[["subprocess
             reader.join()
 
 
-def _forward(process: "subprocess.Popen[str]", outcomes: "SimpleQueue[Outcome | None]", errors: list[str]) -> None:
+def _forward(process: subprocess.Popen[str], outcomes: SimpleQueue[Outcome | None], errors: list[str]) -> None:
     # `with` closes both pipes at the end.
     with process:
         for line in process.stdout or ():

@@ -92,7 +92,7 @@ class Client:
         self._idle: list[Connection] = []
         self.backoff = Backoff(SystemClock())
 
-    def with_own_backoff(self) -> "Client":
+    def with_own_backoff(self) -> Client:
         """Return a client that shares the connections of this one."""
         other = Client(self._access, self._ledger)
         other._idle = self._idle

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 import psutil
@@ -27,7 +27,6 @@ PROGRESS_EVERY = 5.0
 ANSWER_WITHIN = 30.0
 LOGS_READ = 500
 """Of how many tasks the output is read back, for each kind of agent."""
-T = TypeVar("T")
 
 
 class Stalled(Exception):
@@ -85,7 +84,7 @@ class Fleet(ABC):
         assert answer.status < 300, answer.data
         return answer.json()
 
-    def insist(self, call: Callable[[], T]) -> T:
+    def insist[T](self, call: Callable[[], T]) -> T:
         """Repeat a call while the server is unavailable. Raises Stalled."""
         end = time.monotonic() + ANSWER_WITHIN
         while True:

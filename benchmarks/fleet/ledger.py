@@ -18,7 +18,7 @@ class Work:
     prints: bool = False
 
     @classmethod
-    def of(cls, command: str) -> "Work":
+    def of(cls, command: str) -> Work:
         """Read a command that `Ledger.command` has made."""
         seconds = re.search(r"-lt (\d+)", command)
         assert seconds, command

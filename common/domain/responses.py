@@ -19,7 +19,7 @@ LARGEST_RESULT = 1_048_576
 class Page:
     """A page of tasks, and the cursor of the next page ('' after the last one)."""
 
-    tasks: "list[Task]"
+    tasks: list[Task]
     next_cursor: str
 
 
@@ -53,7 +53,7 @@ class LogPage:
     """
 
     @classmethod
-    def of(cls, document: Mapping[str, Any] | None, offset: int) -> "LogPage":
+    def of(cls, document: Mapping[str, Any] | None, offset: int) -> LogPage:
         """Read the API's answer. Without one, return an empty part at `offset`."""
         if document is None:
             return cls("", offset, offset)
@@ -77,7 +77,7 @@ class LogPage:
             return self.text.encode()
         return self.raw
 
-    def read_as(self, encoding: str = "") -> "LogPage":
+    def read_as(self, encoding: str = "") -> LogPage:
         """Return a copy with its text decoded from this encoding or, by default, in the task's `output_encoding`."""
         from common.domain.output import decoded_part
 
@@ -98,11 +98,11 @@ class ChangeResult:
     """The schedule after the change, unless the method returns something else."""
     created: bool = False
     """Whether the schedule is new."""
-    effective: "Effective | None" = field(default=None, kw_only=True, compare=False)
+    effective: Effective | None = field(default=None, kw_only=True, compare=False)
     """For a job or schedule that was stored. It is not in `document`, which equals what a read returns."""
 
     @classmethod
-    def received(cls, answer: Answer, document: dict[str, Any] | None = None, created: bool = False) -> "ChangeResult":
+    def received(cls, answer: Answer, document: dict[str, Any] | None = None, created: bool = False) -> ChangeResult:
         """Return the result for a document from `sent_document`, whose `effective` is taken out again."""
         if document is None:
             return cls(answer, None, created)

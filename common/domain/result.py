@@ -144,7 +144,7 @@ class Result:
         """Whether the task is released to PENDING without using up a retry, because its agent is the cause."""
         return self.reason in HANDED_BACK
 
-    def incomplete(self, why: str) -> "Result":
+    def incomplete(self, why: str) -> Result:
         """Return a success as a failure with this error. It is not retried, because the command has already run.
 
         Any other result keeps its status, and its error mentions `why`, too.
@@ -154,18 +154,18 @@ class Result:
         failed = replace(self, status=Status.FAILED, reason=Reason.EXECUTOR_ERROR, error=why, retryable=False)
         return replace(failed, returned_json="", gaps_json="")
 
-    def with_note(self, note: str) -> "Result":
+    def with_note(self, note: str) -> Result:
         """Return a copy whose error ends with this text. The status does not change."""
         return replace(self, error=f"{self.error}; {note}" if self.error else note)
 
-    def warn(self, kind: str, message: str) -> "Result":
+    def warn(self, kind: str, message: str) -> Result:
         """Return a copy with one more warning, which the run keeps if this is a success."""
         # Encoding and decoding replaces lone surrogates, which can't be stored as UTF-8.
         storable_message = message[:LONGEST_WARNING].encode(errors="replace").decode()
         warnings = (*self.warnings, RunWarning(kind, storable_message))
         return replace(self, warnings=warnings[:MOST_WARNINGS])
 
-    def with_output(self, output: str, output_bytes: int) -> "Result":
+    def with_output(self, output: str, output_bytes: int) -> Result:
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
         return Result(
             self.status, self.reason, self.exit_code, self.error, output, output_bytes,

@@ -21,7 +21,7 @@ class Role(StrEnum):
     RUNNER = "runner"
     """Only run some jobs, and read and cancel their runs. Stage 5 has the rules for it."""
 
-    def covers(self, needed: "Role") -> bool:
+    def covers(self, needed: Role) -> bool:
         """Return whether this role includes the permissions of `needed`."""
         if self in (needed, Role.ADMIN):
             return True

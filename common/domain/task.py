@@ -5,7 +5,7 @@ import inspect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from operator import itemgetter
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from pydantic import ConfigDict, ValidationError, field_validator
 from pydantic.alias_generators import to_camel
@@ -32,7 +32,6 @@ MAX_ERROR_LENGTH = 200
 """The longest error message, in characters. Invalid values can be very long, and errors go into logs."""
 _MAX_ERRORS_SHOWN = 10
 
-S = TypeVar("S")
 MAX_NEEDS = 100
 """How many names a task may list in `needs`. One of them can stand for many tasks."""
 DEFAULTS = {name: info.get_default(call_default_factory=True) for name, info in AllFields.model_fields.items()}
@@ -181,7 +180,7 @@ class Task(Stage5State):
     """The id of its workflow; empty if it was submitted alone."""
     traceparent: str = ""
     """The trace context of the request that submitted it (common.domain.tracing); empty without one."""
-    needed: Sequence["DependencyResult"] = ()
+    needed: Sequence[DependencyResult] = ()
     """The results of the tasks that it needs. Only agents get this, with the permission to start."""
     waiting: str = ""
     """Why it waits, as last stored by the leading scheduler; empty if it does not wait or the reason is unknown."""
@@ -204,7 +203,7 @@ class Task(Stage5State):
         return submission.as_run(self.job)
 
 
-def _build_or_raise_invalid(build: Callable[[], S]) -> S:
+def _build_or_raise_invalid[S](build: Callable[[], S]) -> S:
     """Return what `build` returns. Raises InvalidTask instead of the errors of pydantic and of the JSON parser."""
     try:
         return build()

@@ -9,12 +9,8 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
-from typing import ParamSpec, TypeVar
 
 from common.domain.rights import Rights
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _TRACEPARENT = re.compile(r"(?!ff)([0-9a-f]{2})-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(-.*)?")
 _MEMBER = re.compile(r"[a-z0-9][a-z0-9_*/@-]{0,255}=[ -+\--<>-~]{1,256}")
@@ -58,7 +54,7 @@ class Caller:
         """Whether the caller is an admin, or this process itself (`admin` is None)."""
         return self.admin is not False
 
-    def in_trace(self, traceparent: str, tracestate: str) -> "Caller":
+    def in_trace(self, traceparent: str, tracestate: str) -> Caller:
         """Return a copy with this W3C trace context, or this caller unchanged if `traceparent` is invalid."""
         if not traceparent:
             return self
@@ -109,14 +105,14 @@ def called_by(who: Caller) -> Iterator[None]:
         caller.reset(token)
 
 
-def as_caller(work: Callable[P, T], who: Caller | None = None) -> Callable[P, T]:
+def as_caller[**P, T](work: Callable[P, T], who: Caller | None = None) -> Callable[P, T]:
     """Return a function that does the work, in any thread, for `who` or else for the present caller."""
     # A context manager from `contextmanager` is also a decorator, which enters it for each call.
     decorator = called_by(who or caller.get())
     return decorator(work)
 
 
-def as_server(work: Callable[P, T]) -> Callable[P, T]:
+def as_server[**P, T](work: Callable[P, T]) -> Callable[P, T]:
     """Return a function that does the work for this process itself, and not for a request."""
     return as_caller(work, SERVER)
 

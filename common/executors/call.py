@@ -136,7 +136,7 @@ class CallExecutor:
         with call:
             return self._commands.run(task, [function], cancelled, output, adapt=adapt, explain=explain)
 
-    def _load_workers(self) -> "WorkerRunner":
+    def _load_workers(self) -> WorkerRunner:
         from common.executors.reuse.runner import WorkerRunner  # Most agents never need it.
 
         with self._lock:

@@ -9,13 +9,10 @@ import select
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
-from typing import TypeVar
 
 from common.clock import Clock
 from common.contracts import Cancellation
 from common.domain.errors import Unavailable
-
-T = TypeVar("T")
 
 CANCEL_POLL_INTERVAL = 0.05
 """Seconds between two checks for a cancellation while a request waits for its reply."""
@@ -34,7 +31,7 @@ class InputWait:
         self._clock = clock
         self._began = clock.monotonic()
 
-    def request(self, send: Callable[[], T]) -> T:
+    def request[T](self, send: Callable[[], T]) -> T:
         """Make a request in another thread. Raises Unavailable if the attempt is cancelled before the reply.
 
         A silent server must not hold the attempt: if it outlasted the lease, the fence would kill the agent's `wait`

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from common.clock import SystemClock
 from common.contracts import Cancellation
@@ -17,8 +17,6 @@ from common.domain.task import Task
 from common.domain.task_limits import LARGEST_OUTPUT
 from common.executors.incomplete_inputs import IncompleteInput, withhold
 from common.executors.input_wait import InputWait
-
-T = TypeVar("T")
 
 RETRY_INTERVAL = 0.2
 """Seconds before a read from Redis is retried."""
@@ -158,7 +156,7 @@ class NeedsWriter:
                 self._late_output_seconds_left -= RETRY_INTERVAL
                 self._wait.pause(RETRY_INTERVAL)
 
-    def _retry_while_unavailable(self, read: Callable[[], T]) -> T:
+    def _retry_while_unavailable[T](self, read: Callable[[], T]) -> T:
         while not self._cancelled.is_set():
             try:
                 return self._wait.request(read)

@@ -1,5 +1,6 @@
 """Describes the process of an attempt, and starts it. process.py runs it to its end."""
 
+import ctypes
 import os
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
@@ -13,6 +14,10 @@ from common.executors.containment.oom_score import raise_oom_score
 from common.executors.containment.process_group import NO_LIMITS, ProcessGroup, ProcessGroups, TaskLimits
 from common.executors.user import TaskUser
 from common.features.task_hooks import NO_PATHS, AttemptPaths
+
+SYS_PIDFD_OPEN = 434
+_LIBC = ctypes.PyDLL(None)
+"""Its calls keep the interpreter's lock, because taking that again would last longer than they do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +38,7 @@ class Command:
     """Who runs it, if not the agent's user."""
     own_cwd: bool = False
     """Whether the task chose `cwd`."""
-    sandbox: "Sandbox | None" = None
+    sandbox: Sandbox | None = None
     paths: AttemptPaths = NO_PATHS
     """What the sandbox shows beside the system."""
     descriptors: tuple[int, ...] = ()
@@ -58,7 +63,7 @@ class Sandbox(Protocol):
         """Do what `run_process` does, in a new sandbox."""
         ...
 
-    def prepare(self, command: Command) -> "PreparedSandbox | Result":
+    def prepare(self, command: Command) -> PreparedSandbox | Result:
         """Return a new sandbox for a command that the caller starts itself, or the failure of its task."""
         ...
 
@@ -80,7 +85,7 @@ class PreparedSandbox(Protocol):
         """How many processes it has beside those of the command."""
         ...
 
-    def start(self, command: Command, output: int) -> "Process":
+    def start(self, command: Command, output: int) -> Process:
         """See `Start`."""
         ...
 
@@ -204,7 +209,7 @@ def start_in_group(command: Command, process_group: ProcessGroup, start: Start) 
         process = process_group.start(start_with_oom_score)
         process.begin()
         return read_fd, process
-    except (OSError, ValueError):
+    except OSError, ValueError:
         os.close(read_fd)
         raise
     finally:
@@ -213,7 +218,6 @@ def start_in_group(command: Command, process_group: ProcessGroup, start: Start) 
 
 def open_exit_fd(pid: int) -> int | None:
     """Return a descriptor that becomes readable when the process ends, or None if that fails or is not supported."""
-    try:
-        return os.pidfd_open(pid)
-    except (AttributeError, OSError):
-        return None
+    # Some builds of Python, like that of conda, lack os.pidfd_open.
+    descriptor: int = _LIBC.syscall(SYS_PIDFD_OPEN, pid, 0)
+    return descriptor if descriptor >= 0 else None

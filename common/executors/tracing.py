@@ -23,7 +23,7 @@ _PROTOCOLS = ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL
 def traced(
     executors: Mapping[str, Executor],
     agent: str,
-    opened: "Callable[[Spans], Spans]",
+    opened: Callable[[Spans], Spans],
     environ: Mapping[str, str] = os.environ,
 ) -> Mapping[str, Executor]:
     """Return executors that make spans. If spans are off or can't be sent, return the same ones; this never raises.

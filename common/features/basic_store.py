@@ -1,13 +1,9 @@
 """BasicStore: the store of stage 1."""
 
-from typing import TypeVar
-
 from common.features.audit.retention import AuditRetention
 from common.features.notifications.receivers import DeadReceiverCheck
 from common.features.upgrades.store import Features
 from common.store.core import CoreStore
-
-Store = TypeVar("Store", bound="BasicStore")
 
 
 class BasicStore(CoreStore, AuditRetention, Features):
@@ -16,7 +12,7 @@ class BasicStore(CoreStore, AuditRetention, Features):
     dead_receivers: DeadReceiverCheck | None = None
     """Task-managers of stage 5 set it, because only they know where notifications can be sent."""
 
-    def extended(self, wanted: type[Store]) -> Store:
+    def extended[Store: BasicStore](self, wanted: type[Store]) -> Store:
         """Return this store if it is of the wanted class; otherwise one that is, with the same client and limits."""
         if isinstance(self, wanted):
             return self

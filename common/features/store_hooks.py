@@ -5,18 +5,20 @@ common/store/scripts/hooks.lua has the hooks of the scripts.
 """
 
 import json
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
+from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.stage5.family import NO_FAMILY, Family
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
 from common.features.stage5.jobs.approval import waiting_text
-from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job, start_fields, warning_fields
+from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job, start_fields
 from common.features.stage5.outdated_agents import why_outdated
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
 from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
@@ -33,6 +35,7 @@ from common.features.stage5.trust import (
     gives,
 )
 from common.features.task_hooks import STAGE_5_FIELDS, stage_5_fields_used
+from common.process.plugins import Hook
 
 if TYPE_CHECKING:
     from redis import Redis
@@ -65,6 +68,10 @@ BRIEF_SPEC = tuple(name for name in STAGE_5_FIELDS if ":" not in name)
 BRIEF_STATE = ("trusted", "withheld", SHARED, ROLLOUT, SUBTASK, USES_PROGRESS, "project")
 """With BRIEF_SPEC, the fields that can affect the choice of an agent."""
 
+RetryCall = Callable[[Sequence[str]], list[str]]
+NEEDS_PIECE = "NEEDS_PIECE"
+_RENEW_PIECES = Hook[Callable[[Any, Sequence[str]], None]]("stage5_ops.automation.open_work.run_store:renew_for_retry")
+
 
 def add_feature_fields(submission: Submission, flat: list[str]) -> None:
     """Add the features' fields to `flat`, the alternating field names and values of a new task."""
@@ -81,8 +88,9 @@ def add_feature_fields(submission: Submission, flat: list[str]) -> None:
         flat += trust.source_fields()
     flat += project
     if run := submission.job_run:
-        own = encode_job(run) + start_fields(submission)
-        flat[:0] = own + warning_fields(own, submission.start_warnings)
+        flat[:0] = encode_job(run) + start_fields(submission)
+    else:
+        flat += start_fields(submission)
 
 
 def default_notification_fields(submission: Submission, *, notified: bool, of_success: bool) -> list[str]:
@@ -149,7 +157,7 @@ def waiting_reason(fields: dict[str, str]) -> str:
     return ""
 
 
-def add_reasons(redis: "Redis", keys: "Keys", parked: list[dict[str, str]]) -> None:
+def add_reasons(redis: Redis, keys: Keys, parked: list[dict[str, str]]) -> None:
     """Add the reason for waiting to the fields of tasks that a feature has parked. Raises Unavailable."""
     # Joined agents decode tasks without loading the library redis.
     from common.features.stage5.rate_waits import add_rate_reasons
@@ -163,3 +171,24 @@ def _child_revisions(plan: str) -> dict[str, int]:
         with suppress(ValueError, KeyError, TypeError, AttributeError):
             return {job_id: kept["number"] for job_id, kept in json.loads(plan)["revisions"].items()}
     return {}
+
+
+def renewing_pieces(store: object, call: RetryCall) -> RetryCall:
+    """Return a call of the script `retry` that first gives a run its piece of work, if the script asks for that.
+
+    Only stage 5 can compute it, if the job's rule has changed since the run.
+    """
+
+    def call_twice(task_ids: Sequence[str]) -> list[str]:
+        answers = call(task_ids)
+        outdated = [task_id for task_id, answer in zip(task_ids, answers, strict=False) if answer == NEEDS_PIECE]
+        if not outdated:
+            return answers
+        _RENEW_PIECES.target(store, outdated)
+        again = call(outdated)
+        # A retry of all tasks together answers for all.
+        new = dict(zip(outdated if len(again) == len(outdated) else task_ids, again, strict=False))
+        answers = [new.get(task_id, answer) for task_id, answer in zip(task_ids, answers, strict=False)]
+        return [Answer.STALE_STATE if answer == NEEDS_PIECE else answer for answer in answers]
+
+    return call_twice

@@ -102,7 +102,7 @@ class RedisDeadLetters:
 class KafkaDeadLetters:
     """Dead letters in Kafka, in topics named `<topic>.dlq` that begin with `namespace`, or in all if it is None."""
 
-    def __init__(self, connections: "KafkaConnections", namespace: str | None = None) -> None:
+    def __init__(self, connections: KafkaConnections, namespace: str | None = None) -> None:
         from common.messaging.kafka.bus import dead_letter_topics
         from common.messaging.kafka.dead_letters import DeadLetterReader
 

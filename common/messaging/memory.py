@@ -3,13 +3,10 @@
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from threading import Condition
-from typing import Generic, TypeVar
 
 from common.contracts import Message
 from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
-
-T = TypeVar("T")
 
 
 class MemoryBroker:
@@ -27,7 +24,7 @@ class MemoryBroker:
         """Bodies with the reasons, oldest first."""
 
 
-class MemoryQueue(Generic[T]):
+class MemoryQueue[T]:
     """A consumer's handle on a broker. `decode` raises BadMessage for invalid messages."""
 
     def __init__(

@@ -7,11 +7,9 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from common.domain.errors import BadSetting
-
-T = TypeVar("T")
 
 _OURS = re.compile(r"common|dts_(client|tools)|stage[1-5]_(mvp|zk|kafka|api|ops)")
 _IMPORT_STRING = re.compile(r"[\w.]+:[\w.]+")
@@ -38,7 +36,7 @@ def find_extensions(
     return {**offered, **named}
 
 
-def load_extension(kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
+def load_extension[T](kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
     """Load an extension and pass it to `make`. Raises BadSetting with its name for any error."""
     try:
         return make(point.load())
@@ -50,12 +48,12 @@ def load_extension(kind: str, point: EntryPoint, make: Callable[[Any], T]) -> T:
         raise BadSetting(f"{kind} {point.name}: {point.value!r} can't be loaded: {why}") from error
 
 
-def load_part(setting: str, text: str, make: Callable[[Any], T]) -> T:
+def load_part[T](setting: str, text: str, make: Callable[[Any], T]) -> T:
     """Like `load_extension`, for the import string in a setting like DTS_BUS."""
     return load_extension("setting", _named("setting", setting, text, ""), make)
 
 
-def implementing(interface: type, part: T) -> T:
+def implementing[T](interface: type, part: T) -> T:
     """Return `part`. Raises TypeError if it lacks methods of this protocol."""
     if missing := [name for name in vars(interface) if name[0] != "_" and not callable(getattr(part, name, None))]:
         raise TypeError(f"it lacks these methods of a {interface.__name__}: {', '.join(missing)}")

@@ -5,10 +5,8 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from queue import SimpleQueue
-from typing import Any, TypeVar
+from typing import Any
 from weakref import finalize
-
-T = TypeVar("T")
 
 
 def raise_in(thread: threading.Thread, error: type[BaseException]) -> None:
@@ -25,7 +23,7 @@ class CallThread:
         self.thread.start()
         finalize(self, self._calls.put, None)
 
-    def submit(self, call: Callable[[], T]) -> Future[T]:
+    def submit[T](self, call: Callable[[], T]) -> Future[T]:
         """Start the call after all earlier ones. The thread ends when it is idle and this object is deleted."""
         future: Future[T] = Future()
         self._calls.put((future, call))

@@ -58,7 +58,7 @@ class _Term(Term):
 
     lost: LostEvent
 
-    def __init__(self, leader: str, leadership: Leadership, clock: Clock, lead: Callable[["_Term"], None]) -> None:
+    def __init__(self, leader: str, leadership: Leadership, clock: Clock, lead: Callable[[_Term], None]) -> None:
         """Prepare the thread that runs `lead` during one term. The LostEvent is set when the leadership expires."""
         super().__init__(leader, leadership.epoch, LostEvent(leadership.valid_until, clock))
         self.resigned = False

@@ -57,7 +57,7 @@ class RedisLeaseRegistry(PollingRegistry):
     def _create_candidacy(self, election: str, candidate: str, on_change: Callable[[], None]) -> Candidacy:
         return _Candidacy(self._lease(candidate), [self._keys.election(election)])
 
-    def _lease(self, owner: str) -> "_Lease":
+    def _lease(self, owner: str) -> _Lease:
         return _Lease(self._scripts, owner, self._session, self._clock)
 
     def _disconnect(self) -> None:
@@ -102,7 +102,7 @@ class _Presence:
 
 
 class _View:
-    def __init__(self, scripts: Scripts, keys: list[str], subscriber: "_Subscriber | None") -> None:
+    def __init__(self, scripts: Scripts, keys: list[str], subscriber: _Subscriber | None) -> None:
         self._scripts = scripts
         self._keys = keys
         self._subscriber = subscriber

@@ -62,7 +62,7 @@ class RpcConnection:
         """Return False if the provider closed the connection or sent unexpected data."""
         try:
             return not (self._connection.closed or self._connection.has_input())
-        except (EOFError, OSError):
+        except EOFError, OSError:
             return False
 
     def call(self, method: str, arguments: dict[str, Any], timeout: float) -> Any:

@@ -63,6 +63,6 @@ def is_on_this_machine(address: str) -> bool:
         with socket.socket(family) as probe:
             # A socket can only be bound to an address of its own machine.
             probe.bind((host, 0))
-    except (ValueError, OSError):
+    except ValueError, OSError:
         return host in ("localhost", socket.gethostname())
     return True

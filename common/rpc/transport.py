@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import rpyc
 from rpyc.core import consts
@@ -27,10 +27,11 @@ CALL_REQUEST_TYPE = 64
 """The request types of rpyc itself have lower numbers."""
 MAX_FRAME_BYTES = 128 * 1_048_576
 """A thousand submissions of usual size take a thousandth of it."""
+_TCP_NOTSENT_LOWAT = getattr(socket, "TCP_NOTSENT_LOWAT", 25)
+"""The Python of conda lacks this name. The number is that of Linux."""
 PIECE_BYTES = 16_384
 """The time limit applies to each piece of a message, so that a large message also crosses a slow link."""
 
-T = TypeVar("T")
 Handler = Callable[[str, bytes], bytes]
 
 _rpyc_log = logging.getLogger("dts.rpc.connections")
@@ -45,7 +46,7 @@ class ProtocolError(Exception):
 class ValueConnection(rpyc.Connection):  # type: ignore[misc]  # rpyc has no types
     """One side of the connection. One thread may use it at a time. Its root answers calls."""
 
-    def __init__(self, root: "CallHandler", channel: Channel, config: dict[str, Any]) -> None:
+    def __init__(self, root: CallHandler, channel: Channel, config: dict[str, Any]) -> None:
         super().__init__(root, channel, config)
         self._answer = root.answer
         self._stream = channel.stream
@@ -125,8 +126,8 @@ def wrap_socket(sock: socket.socket, io_timeout: float, handler: Handler | None 
     """
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     # Otherwise the kernel accepts a large call at once, and the time for its answer runs while it is still being sent.
-    with suppress(AttributeError, OSError):
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, PIECE_BYTES)
+    with suppress(OSError):
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, PIECE_BYTES)
     root = CallHandler(handler or _refuse_call)
     # With `bind_threads`, which the variable RPYC_BIND_THREADS would switch on, messages have another format.
     config = {"logger": None, "bind_threads": False}
@@ -207,7 +208,7 @@ class _TimeoutStream(SocketStream):  # type: ignore[misc]  # rpyc has no types
             sent = self._call_when_ready(partial(self.sock.send, chunk), select.POLLOUT, deadline)
             unsent = unsent[sent:]
 
-    def _call_when_ready(self, socket_call: Callable[[], T], event: int, deadline: float) -> T:
+    def _call_when_ready[T](self, socket_call: Callable[[], T], event: int, deadline: float) -> T:
         """Return the result of a non-blocking socket call. While it would block, wait for `event` and try again.
 
         Closes the stream and raises EOFError if the call fails, or if the monotonic `deadline` passes.

@@ -1,9 +1,7 @@
 """Compares two definitions field by field, without showing their secrets."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any
-
-from typing_extensions import TypedDict
+from typing import Any, TypedDict
 
 from common.features.notifications.headers import hide_headers
 from common.features.notifications.urls import hide_urls

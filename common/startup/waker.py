@@ -35,7 +35,7 @@ class WorkTracker:
     seconds around such moments.
     """
 
-    def __init__(self, waker: "Waker", keys: Sequence[str], due: Sequence[str], margin: float) -> None:
+    def __init__(self, waker: Waker, keys: Sequence[str], due: Sequence[str], margin: float) -> None:
         self._waker = waker
         self.keys = [*keys]
         self.due_keys = [*due]

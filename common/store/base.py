@@ -8,7 +8,7 @@ import random
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from redis import Redis
 from redis.exceptions import ResponseError
@@ -31,7 +31,6 @@ from common.transports.redis.replication import await_replicas
 
 log = logging.getLogger(__name__)
 
-T = TypeVar("T")
 ScriptObserver = Callable[[str, Sequence[Any]], object]
 """A function that is called after each script, with the script's name and its replies.
 
@@ -268,7 +267,7 @@ class BaseWriter(BaseReader):
         return all_replies
 
 
-class _Prefetcher(Generic[T]):
+class _Prefetcher[T]:
     """Iterates over items, and can fetch the next item early, while Redis works on the previous one."""
 
     def __init__(self, items: Iterator[T]) -> None:

@@ -189,7 +189,7 @@ def _waiting_reason(fields: dict[str, str]) -> str:
         because = json.loads(fields["waiting"])["because"]
         # Attach the stored translation ids to the English text.
         return str(with_phrases(because, decode_phrases(fields.get("waitingIds"))))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ""
 
 
@@ -232,7 +232,7 @@ def decode_for_placement(task_id: str, values: Sequence[str]) -> Task:
             traceparent=traceparent,
             **trust_and_project,
         )
-    except (KeyError, ValueError, TypeError, RecursionError):
+    except KeyError, ValueError, TypeError, RecursionError:
         return Task(task_id, TaskSpec(content="unreadable"), Status.PENDING, project=trust_and_project["project"])
     if traceparent:
         remember_trace(task_id, trace_id_of(traceparent))
@@ -265,7 +265,7 @@ def _parse_large_json(text: str) -> object:
     """Parse JSON that can have megabytes. pydantic's parser is faster, but refuses lone surrogates and deep nesting."""
     try:
         return from_json(text)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return json.loads(text)
 
 
@@ -284,7 +284,7 @@ def _describe_invalid_fields(fields: dict[str, str], error: Exception) -> str:
 def _can_decode(decode: Callable[[str], object], text: str) -> bool:
     try:
         return not text or decode(text) is not None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
 
 

@@ -16,7 +16,7 @@ Pipelined = Generator[ScriptCall, Any, T]
 """An operation that yields the scripts to call. It gets their replies, and ends at the first error."""
 
 
-def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
+def run_together[T](operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     """Return the result or the error of each operation.
 
     If an operation raises Unanswered, this raises it at once, because each other operation could also run into its
@@ -43,7 +43,7 @@ def run_together(operations: Sequence[Pipelined[T]]) -> list[T | Exception]:
     return [results[number] for number in range(len(operations))]
 
 
-def run_alone(operation: Pipelined[T]) -> T:
+def run_alone[T](operation: Pipelined[T]) -> T:
     """Return the result of one operation, or raise its error."""
     try:
         call = next(operation)

@@ -41,7 +41,7 @@ def decode_wait_reason(stored: str | bytes | None) -> dict[str, str]:
     try:
         fields = json.loads(stored or "")
         return {name: str(fields[name]) for name in ("waiting", "waitingIds")}
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return {}
 
 

@@ -2,10 +2,9 @@
 
 from dataclasses import fields
 from types import NoneType, UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, is_typeddict
 
 from pydantic.fields import FieldInfo
-from typing_extensions import is_typeddict
 
 from common.domain.result import Result
 from common.domain.task import Task

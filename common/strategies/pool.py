@@ -174,7 +174,7 @@ class AgentPool:
             self.version += 1
             self._update_availability(candidate)
 
-    def candidates(self, task: Task) -> "CandidateView":
+    def candidates(self, task: Task) -> CandidateView:
         """Return the agents that can run the task and have free capacity.
 
         Tasks with equal requirements get the same object. The task's project may also borrow agents from other
@@ -268,7 +268,7 @@ class CandidateView:
         self.without_borrowed: CandidateView | None = self._view_of_own_agents()
         """This view without the agents that are borrowed from other projects; None if none is borrowed."""
 
-    def _view_of_own_agents(self) -> "CandidateView | None":
+    def _view_of_own_agents(self) -> CandidateView | None:
         """Return a view of only the agents that the tasks' project owns, or None if it owns all agents of this view."""
         own_agents = {
             candidate.agent: candidate for candidate in self._fitting if candidate.ownership.owner == self._project

@@ -34,6 +34,6 @@ def json_object(text: str | bytes) -> dict[str, Any]:
     """Parse a JSON object; the result is empty if the text is not one."""
     try:
         value = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return value if isinstance(value, dict) else {}

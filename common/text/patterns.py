@@ -16,7 +16,7 @@ class _LazyPattern:
         return member
 
 
-def lazy_pattern(pattern: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
+def lazy_pattern[AnyStr: (bytes, str)](pattern: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
     """Like `re.compile`, for a module that has many or long patterns, which most processes never use.
 
     The result has the methods of a pattern, but the functions of `re` don't accept it.

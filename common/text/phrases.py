@@ -96,7 +96,7 @@ def decode_phrases(text: str | None) -> list[Phrase]:
     """Read the result of `encode_phrases`. Invalid text has no phrases, so the messages stay English."""
     try:
         return [decode_phrase(entry) for entry in json.loads(text)] if text else []
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return []
 
 

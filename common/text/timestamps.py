@@ -33,7 +33,7 @@ def to_seconds_or_none(stamp: object) -> float | None:
     """Return seconds since 1970, or None if the timestamp is missing or invalid."""
     try:
         return to_seconds(stamp) if isinstance(stamp, str) else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

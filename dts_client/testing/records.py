@@ -52,7 +52,7 @@ class Record:
         if unknown := sent.keys() - {*DEFAULTS, *(STEP_FIELDS if workflow else _IDS)}:
             raise InvalidTask(f"{min(unknown)}: is not a field of a task; `dts docs fields` lists them")
         self.task_id, self.sent = task_id, sent
-        self.task = deepcopy(DEFAULTS) | dict.fromkeys(_UNSET + _RESULT)
+        self.task: Document = deepcopy(DEFAULTS) | dict.fromkeys(_UNSET + _RESULT)
         self.task |= {name: value for name, value in sent.items() if name not in STEP_FIELDS}
         self.update(taskId=task_id, status=Status.PENDING, workflow=workflow, createdAt=now())
         self.update(attempt=0, failures=0, lost=0, cancelRequested=False, type=self.task["type"].upper())
@@ -132,7 +132,7 @@ def sources_of(step: Document) -> list[str]:
 
 def references_of(step: Document) -> list[Document]:
     """Return the references of a step to other steps."""
-    values = [*step.get("params", {}).values(), step.get("forEach"), step.get("onlyIf")]
+    values: list[Any] = [*step.get("params", {}).values(), step.get("forEach"), step.get("onlyIf")]
     return [value for value in values if _sources_in(value)]
 
 

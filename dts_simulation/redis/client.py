@@ -67,6 +67,9 @@ class RedisCommands:
     def sismember(self, key: str, member: str) -> Any:
         return self._do(("SISMEMBER", key, member))
 
+    def smismember(self, key: str, members: Sequence[str]) -> Any:
+        return self._do(("SMEMBERS", key), lambda found: [int(member in found) for member in members])
+
     def hexists(self, key: str, name: str) -> Any:
         return self._do(("HEXISTS", key, name))
 
@@ -185,6 +188,9 @@ class RedisCommands:
         words += ["WITHSCORES"] if withscores else []
         return self._do(tuple(words), _scored if withscores else _identity)
 
+    def zrangebylex(self, key: str, first: str, last: str, start: int = 0, num: int | None = None) -> Any:
+        return self._do(("ZRANGEBYLEX", key, first, last, *([] if num is None else ["LIMIT", start, num])))
+
     def zrangebyscore(
         self, key: str, first: Any, last: Any, start: int = 0, num: int | None = None, *, withscores: bool = False
     ) -> Any:
@@ -222,10 +228,10 @@ class SimulatedRedis(RedisCommands):
     def info(self, _: str = "") -> dict[str, Any]:
         return {"run_id": str(self.ask("INFO", lambda: self._server.starts))}
 
-    def register_script(self, source: str) -> "Script":
+    def register_script(self, source: str) -> Script:
         return Script(self, self._server, source)
 
-    def pipeline(self, transaction: bool = True) -> "Pipeline":
+    def pipeline(self, transaction: bool = True) -> Pipeline:
         return Pipeline(self)
 
     def execute_command(self, command: str, key: str, *values: Any) -> Any:
@@ -247,7 +253,7 @@ class SimulatedRedis(RedisCommands):
         )
         return {key: _entries(found)} if found else {}
 
-    def pubsub(self, ignore_subscribe_messages: bool = False) -> "PubSub":
+    def pubsub(self, ignore_subscribe_messages: bool = False) -> PubSub:
         return PubSub(self, self._server, self._line)
 
     def close(self) -> None:

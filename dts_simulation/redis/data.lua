@@ -708,12 +708,15 @@ return function()
   function commands.ZRANGEBYSCORE(key, first, last, ...)
     return commands.ZRANGE(key, first, last, 'BYSCORE', ...)
   end
-  -- Only in the form: key [FIRST (LAST LIMIT 0 COUNT, also with (FIRST and +
+  function commands.ZREVRANGEBYSCORE(key, last, first, ...)
+    return commands.ZRANGE(key, last, first, 'BYSCORE', 'REV', ...)
+  end
+  -- Only in the form: key [FIRST (LAST LIMIT 0 COUNT, also with (FIRST, with + and without a limit
   function commands.ZRANGEBYLEX(key, first, last, _, _, count)
     local found = {}
     for _, member in ipairs(commands.ZRANGE(key, 0, -1)) do
       local has_begun = member > string.sub(first, 2) or '[' .. member == first
-      if has_begun and (last == '+' or member < string.sub(last, 2)) and #found < tonumber(count) then
+      if has_begun and (last == '+' or member < string.sub(last, 2)) and #found < (tonumber(count) or math.huge) then
         found[#found + 1] = member
       end
     end

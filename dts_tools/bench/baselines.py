@@ -36,7 +36,7 @@ class StoreBaseline:
         self.keys, self._scripts, self._store = keys, Scripts(redis, keys), TaskStore(redis, keys)
         Leases(redis, keys).take(AGENT, BOOT, 600, {})
         task_ids = [ids.new() for _ in submissions]
-        self._submissions = list(map(self._submission, task_ids, submissions))
+        self._submissions = list(map(self._submission, task_ids, submissions, strict=False))
         self._ends = [_end(task_id, spec) for task_id, spec in zip(task_ids, submissions, strict=True)]
 
     def submit(self) -> float:

@@ -3,6 +3,7 @@
 import os
 import select
 import signal
+import subprocess
 import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
@@ -12,6 +13,7 @@ import psutil
 
 from common.domain.task import Submission
 from common.executors.commands import DEFAULT_PATH
+from common.executors.spawn import open_exit_fd
 from dts_tools.bench.measurements import Reading, quantile
 from dts_tools.bench.noop import noops
 from dts_tools.bench.system import BY, WARM_UP, BenchSystem, Progress, Target, start_system
@@ -61,10 +63,10 @@ def _killed(home: Path, number: int) -> float:
     """Return the milliseconds that it takes to kill such a tree if all pids are known."""
     # The mark lets `dts down` find these processes if the benchmark is killed.
     env = {"PATH": DEFAULT_PATH, MARK: str(home)}
-    leader = os.posix_spawn("/bin/sh", ["sh", "-c", TREE.format(number=number)], env, setsid=True)
+    leader = subprocess.Popen(["/bin/sh", "-c", TREE.format(number=number)], env=env, start_new_session=True)
     pids = _tree(number)
     milliseconds = until_gone(pids, lambda: _kill(pids))
-    os.waitpid(leader, 0)
+    leader.wait()
     return milliseconds
 
 
@@ -103,7 +105,8 @@ def until_gone(pids: Sequence[int], act: Callable[[], object]) -> float:
     with ExitStack() as at_the_end:
         waiting = select.poll()
         for pid in pids:
-            descriptor = os.pidfd_open(pid)
+            if (descriptor := open_exit_fd(pid)) is None:
+                raise RuntimeError(f"the process {pid} has ended too early, or this Linux is older than 5.3")
             at_the_end.callback(os.close, descriptor)
             waiting.register(descriptor, select.POLLIN)
         begun, left = time.perf_counter(), len(pids)

@@ -34,13 +34,13 @@ def spawn_rate(argv: Sequence[str], count: int) -> float:
             child.communicate()
 
 
-def _expect(child: "subprocess.Popen[str]", word: str) -> None:
+def _expect(child: subprocess.Popen[str], word: str) -> None:
     printed = child.stdout.readline().strip() if child.stdout else ""
     if printed != word:
         raise RuntimeError(f"a loop printed {printed!r} instead of {word!r}")
 
 
-def _start(child: "subprocess.Popen[str]") -> None:
+def _start(child: subprocess.Popen[str]) -> None:
     if child.stdin:
         child.stdin.write("go\n")
         child.stdin.flush()

@@ -2,14 +2,14 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING, Any, Self, TypeAlias
+from typing import TYPE_CHECKING, Any, Self
 
 from dts_client import task as client
 
 if TYPE_CHECKING:
     from common.domain.task import Task
 
-AnyTask: TypeAlias = "Task | ApiTask"
+type AnyTask = Task | ApiTask
 
 
 @dataclass(frozen=True, slots=True)

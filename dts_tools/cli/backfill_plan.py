@@ -1,18 +1,9 @@
-"""Shows what `dts schedule backfill` would do, and asks before it repeats work."""
-
-from collections.abc import Mapping, Sequence
-from typing import Any
-
-import click
+"""Shows what `dts schedule backfill` would do."""
 
 from dts_client.http import Document, Refused
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.task_client import TaskClient
 from dts_tools.output.console import print_note, print_table
-
-PlannedTime = Mapping[str, Any]
-NAMED = 20
-"""How many times the question names."""
 
 
 def read_plan(connection: TaskConnection, schedule_id: str, first: str, last: str) -> Document | None:
@@ -26,8 +17,14 @@ def read_plan(connection: TaskConnection, schedule_id: str, first: str, last: st
         return None
 
 
+def skipped_ids(connection: TaskConnection, schedule_id: str, first: str, last: str) -> set[str]:
+    """Return the ids of the runs that a backfill of this period would skip."""
+    plan = read_plan(connection, schedule_id, first, last) or {"times": []}
+    return {time["runId"] for time in plan["times"] if time["action"] == "skip"}
+
+
 def why_skipped(schedule_id: str, first: str, last: str, connection: TaskConnection, run_id: str) -> str:
-    """Return why `once` skips a run of this period now, or ''."""
+    """Return why the gate skips a run of this period now, or ''."""
     plan = read_plan(connection, schedule_id, first, last) or {"times": []}
     return next((time["reason"] for time in plan["times"] if (time["runId"], time["action"]) == (run_id, "skip")), "")
 
@@ -40,14 +37,3 @@ def print_plan(plan: Document) -> None:
     for warning in plan["warnings"]:
         print_note(f"Warning: {warning}.")
     print_note("This was a dry run, so nothing was started." if times or plan["warnings"] else "No runs are missing.")
-
-
-def confirm_repeats(times: Sequence[PlannedTime]) -> None:
-    """Ask if one of the times would repeat work. Raises UsageError unless the person agrees."""
-    repeated = [time for time in times if time["action"] == "repeat"]
-    if not repeated:
-        return
-    for time in repeated[:NAMED]:
-        print_note(f"{time['local']}: {time['reason']}.")
-    if not click.confirm(f"Runs that repeat work: {len(repeated):,} of {len(times):,}. Start all?", err=True):
-        raise click.UsageError("Nothing was started. To leave those times out, choose a shorter period.")

@@ -56,7 +56,7 @@ def interrupts() -> Iterator[Sequence[int]]:
             signal.signal(signal.SIGINT, sigint)
 
 
-def _hook(before: Hook, dropped: "sys.UnraisableHookArgs") -> None:
+def _hook(before: Hook, dropped: sys.UnraisableHookArgs) -> None:
     if issubclass(dropped.exc_type, KeyboardInterrupt):
         _raise_soon()
     else:

@@ -13,7 +13,7 @@ from dts_tools.cli.steps import find_steps, find_workflow, read_steps
 from dts_tools.output.console import one_line, print_note
 
 
-def task_with_output(connection: TaskConnection, run: FoundRun) -> "AnyTask | None":
+def task_with_output(connection: TaskConnection, run: FoundRun) -> AnyTask | None:
     """Return this task, or choose one of this run or step and name it on stderr; None for a run without a failure."""
     given = run.id
     task = connection.tasks.get(given) if run.is_task else None

@@ -29,7 +29,7 @@ def notify_options(command: F) -> F:
     return command
 
 
-def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) -> "NotifyValue | None":
+def notify_from(urls: Sequence[str], on: Sequence[str], headers: Sequence[str]) -> NotifyValue | None:
     """Return the field `notify` for the options, or None without them. Raises click.UsageError."""
     urls = [url for url in urls if url]
     if not urls:

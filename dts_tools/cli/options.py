@@ -15,7 +15,6 @@ from dts_tools.cli.context_keys import API_URL, PROJECT
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -32,7 +31,7 @@ class TaskIdType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
             self.fail(f"{value!r} is not a valid task id: it {WORDS[TASK_ID_PATTERN]}.", param, ctx)
         return task_id
 
-    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
         from dts_tools.cli.shell_completion import task_ids
 
         return task_ids(ctx, incomplete)
@@ -60,7 +59,7 @@ class ProjectType(click.ParamType):  # type: ignore[type-arg]  # generic only si
             self.fail(f"{value!r} is not the id of a project: up to 24 small letters and digits, first a letter.")
         return project
 
-    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+    def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
         from dts_tools.cli.shell_completion import project_ids
 
         return project_ids(ctx, incomplete)
@@ -120,7 +119,7 @@ class SecondsType(click.ParamType):  # type: ignore[type-arg]  # generic only si
 SECONDS = SecondsType()
 
 
-def only_once(ctx: click.Context, param: click.Parameter, values: Sequence[T]) -> T | None:
+def only_once[T](ctx: click.Context, param: click.Parameter, values: Sequence[T]) -> T | None:
     """A callback for an option with `multiple=True` that may be given once. Click would keep only the last value."""
     if len(set(values)) > 1:
         raise click.BadParameter("it is given more than once; keep one.", ctx, param)
@@ -138,7 +137,7 @@ no_followers_option = click.option(
     "--no-followers", is_flag=True, help="Don't start the jobs that follow this one through `after` (dts server)."
 )
 again_option = click.option(
-    "--again", is_flag=True, help="Insist, although the job has `once` and this work is done. For operators; audited."
+    "--again", is_flag=True, help="Insist, although this work is done or may be. For operators; audited."
 )
 json_option = click.option("--json", "as_json", is_flag=True, help="Print one JSON document.")
 
@@ -181,11 +180,11 @@ _project_option = click.option(
 )
 
 
-def api_option(command: F) -> F:
+def api_option[F: Callable[..., Any]](command: F) -> F:
     """Add --api-url and --project. The command's connection uses both."""
     return api_url_option(_project_option(command))
 
 
-def tasks_option(command: F) -> F:
+def tasks_option[F: Callable[..., Any]](command: F) -> F:
     """Add the options for the API and the Redis to use."""
     return server_option(api_option(command))

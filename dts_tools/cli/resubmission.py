@@ -4,7 +4,6 @@ import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TypeVar
 
 from common.domain.errors import Unanswered, Unavailable
 from common.domain.status import Status
@@ -13,12 +12,11 @@ from dts_tools.cli.errors import Unreachable
 from dts_tools.cli.views.times import ago
 from dts_tools.output.console import print_note
 
-T = TypeVar("T")
 TRIES = 3
 """How often to send a submission if no answer comes. Repeating it is safe, because it has an id."""
 
 
-def submit_with_retries(submit: Callable[[], T], ids: Mapping[str, str | None]) -> T:
+def submit_with_retries[T](submit: Callable[[], T], ids: Mapping[str, str | None]) -> T:
     """Submit, and repeat if no answer comes. `ids` maps options to the ids that the submission has.
 
     Raises Unreachable, which names these options, if it may have been stored; Unavailable if it was not.

@@ -1,4 +1,4 @@
-"""What `dts retry` asks a server of stage 5: the order of runs, their obstacles, and repeated work."""
+"""What `dts retry` asks a server of stage 5: the order of runs, their obstacles, and work that is done."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -27,25 +27,24 @@ def oldest_first(connection: TaskConnection, workflow_ids: Sequence[str]) -> lis
 class RetryChecks:
     """The checks of one command."""
 
-    def __init__(self, connection: TaskConnection, *, followers: bool = True) -> None:
+    def __init__(self, connection: TaskConnection) -> None:
         self._connection = connection
-        self._followers = followers
         self._before: dict[tuple[bool, str], RetryCheck] = {}
 
     def before_retry(self, ids: Sequence[str], *, workflows: bool = False) -> None:
-        """Read the warnings: once a short run has succeeded, nothing shows that it has repeated work."""
+        """Read the warnings: once a short run has succeeded, nothing shows that its work was done before."""
         field = "workflowIds" if workflows else "taskIds"
-        for run_id, check in _checks(self._connection, field, ids, followers=self._followers).items():
+        for run_id, check in _checks(self._connection, field, ids).items():
             self._before[workflows, run_id] = check
 
-    def why_only_once(self, task_id: str) -> str:
-        """Return why `once` has refused one of several tasks. The server gives the reason only for a single one."""
+    def why_refused(self, task_id: str) -> str:
+        """Return why the gate has refused one of several tasks. The server gives the reason only for a single one."""
         check = self._before.get((False, task_id))
-        why = check["warnings"][0] if check and check["warnings"] else "its job has `once`, and this work may be done"
+        why = check["warnings"][0] if check and check["warnings"] else "this work is done or may be"
         return f"{why}. To do it again, retry it alone, with --again"
 
     def explain(self, outcomes: Sequence[Outcome], *, as_json: bool) -> list[Outcome]:
-        """Warn of repeated work, and return the outcomes with the obstacles of the runs that can't start."""
+        """Print the warnings, and return the outcomes with the obstacles of the runs that can't start."""
         waiting = [run for run in outcomes if run.answer.done or run.answer is Answer.STALE_STATE]
         tasks = _checks(self._connection, "taskIds", [run.id for run in waiting if not run.is_workflow])
         workflows = _checks(self._connection, "workflowIds", [run.id for run in waiting if run.is_workflow])
@@ -89,13 +88,11 @@ def _with_obstacle(run: Outcome, obstacle: str) -> Outcome:
     return run._replace(text=f"{run.text}. For now, {obstacle}")
 
 
-def _checks(
-    connection: TaskConnection, field: str, ids: Sequence[str], *, followers: bool = True
-) -> dict[str, "RetryCheck"]:
+def _checks(connection: TaskConnection, field: str, ids: Sequence[str]) -> dict[str, RetryCheck]:
     checks = []
     # Stages 1 to 4 lack the route.
     with suppress(DtsError):
         for batch in batches(ids, BATCH):
-            body = {field: list(batch), "followers": followers}
+            body = {field: list(batch)}
             checks += connection.http.ask("POST", "/api/v1/runs:check", body)["checks"]
     return {check["id"]: check for check in checks}

@@ -7,7 +7,7 @@ from typing import Any
 
 from common.domain.errors import DtsError
 from common.features.stage5.jobs.revisions import SEARCHED, older_revision_notes, retried_runs
-from common.features.stage5.run_warnings import AT_START, NEWER_RUN, repeat_messages
+from common.features.stage5.run_warnings import AT_START, NEWER_RUN
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from common.features.workflows.retry_progress import AFRESH, drops_progress
 from common.features.workflows.steps import with_steps
@@ -17,7 +17,6 @@ from dts_client.resources import read_item
 from dts_tools.cli.api_task import json_of
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.steps import find_workflow
-from dts_tools.output.console import print_note
 
 CHECKED = 100
 """How many tasks of one command are looked up. Each takes a request."""
@@ -67,15 +66,6 @@ def retry_warnings(connection: TaskConnection, *, task_ids: Sequence[str] = (), 
             for warning in (connection.tasks.workflow(run_id) or {}).get("warnings", ()):
                 if warning["kind"] in (NEWER_RUN, *AT_START):
                     yield f"Warning: {warning['message']}."
-
-
-def print_repeats(connection: TaskConnection, workflow_id: str, jobs: Sequence[str] | None = None) -> None:
-    """Print on stderr which work a new workflow repeats. `jobs` are those that it names, if that is known."""
-    if jobs is not None and not jobs:
-        return
-    with suppress(DtsError):
-        for message in repeat_messages(connection.tasks.workflow(workflow_id) or {}):
-            print_note(f"Warning: {message}.")
 
 
 def old_code_notes(connection: TaskConnection, *, task_ids: Sequence[str] = (), workflow_id: str = "") -> list[str]:

@@ -172,7 +172,7 @@ class RootGroup(Group):
         command = self.get_command(ctx, name)
         return command.get_short_help_str(width) if command else ""
 
-    def _entries(self, wanted: str = "") -> "Mapping[str, BuiltinCommand | EntryPoint | click.Command]":
+    def _entries(self, wanted: str = "") -> Mapping[str, BuiltinCommand | EntryPoint | click.Command]:
         """Return all commands; if `wanted` is one of dts, those of dts are enough."""
         return OWN if wanted in OWN else _all_commands()
 
@@ -181,7 +181,7 @@ OWN = {name: BuiltinCommand(name, value) for name, value in COMMANDS.items()}
 
 
 @cache
-def _all_commands() -> "Mapping[str, BuiltinCommand | EntryPoint | click.Command]":
+def _all_commands() -> Mapping[str, BuiltinCommand | EntryPoint | click.Command]:
     entries = installed_entry_points().select(group=GROUP)
     return {**{entry.name: entry for entry in entries}, **dict(_plugin_commands()), **OWN}
 
@@ -197,7 +197,7 @@ def _plugin_commands() -> Iterator[tuple[str, BuiltinCommand | click.Command]]:
             yield name, BuiltinCommand(name, f"{package}.commands:COMMANDS")
 
 
-def _load(entry: "BuiltinCommand | EntryPoint") -> click.Command:
+def _load(entry: BuiltinCommand | EntryPoint) -> click.Command:
     """Load the command of an entry point. If that fails, return a command that prints the reason when it is run."""
     try:
         command = entry.load()
@@ -206,7 +206,7 @@ def _load(entry: "BuiltinCommand | EntryPoint") -> click.Command:
     return command if isinstance(command, click.Command) else _broken_command(entry, "not a click command")
 
 
-def _broken_command(entry: "BuiltinCommand | EntryPoint", why: str) -> click.Command:
+def _broken_command(entry: BuiltinCommand | EntryPoint, why: str) -> click.Command:
     def refuse(**_: object) -> None:
         package = entry.dist.name if entry.dist else entry.value
         print_error(f"the command {entry.name!r} of {package} ({entry.value}) can't be loaded: {why}")
@@ -238,7 +238,7 @@ def _run_and_flush(run: Callable[[], int]) -> int:
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()
-        except (OSError, ValueError):
+        except OSError, ValueError:
             _redirect_to_null(stream)
     return code
 
@@ -261,7 +261,7 @@ def _code_unless_interrupted(run: Callable[[], int], noted: Sequence[int]) -> in
         return code
     except BrokenPipeError:
         return ExitCode.PIPE_CLOSED
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         return _interrupted()
     except click.ClickException as error:
         error.show()

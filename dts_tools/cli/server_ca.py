@@ -24,7 +24,7 @@ def offered_certificates(url: str) -> dict[str, str]:
         with closing(https_connection(host, port, proxy, context, CONNECT_WITHIN)) as connection:
             connection.connect()
             inner: Any = connection.sock
-            chain = [one.public_bytes() for one in inner._sslobj.get_unverified_chain()]  # noqa: SLF001  public only from Python 3.13 on
+            chain = list(map(ssl.DER_cert_to_PEM_cert, inner.get_unverified_chain()))
     except (OSError, HTTPException) as error:
         why = getattr(error, "strerror", "") or (error if proxy else "no answer to HTTPS")
         unreachable = Unavailable(f"can't reach the API at {url}: {why}{proxy_advice(proxy)}")

@@ -16,7 +16,7 @@ WITHIN = 2.0
 """The time limit in seconds, because the user waits at a prompt."""
 
 
-def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
+def task_ids(ctx: click.Context, incomplete: str) -> list[CompletionItem]:
     """Return ids of the newest tasks with their status."""
 
     def offers() -> Iterator[tuple[str, str]]:
@@ -30,7 +30,7 @@ def task_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
     return offered_in_time(ctx, incomplete, offers)
 
 
-def project_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
+def project_ids(ctx: click.Context, incomplete: str) -> list[CompletionItem]:
     """Return the ids of the user's projects."""
 
     def offers() -> list[tuple[str, str]]:
@@ -47,7 +47,7 @@ def project_ids(ctx: click.Context, incomplete: str) -> "list[CompletionItem]":
 
 def offered_in_time(
     ctx: click.Context, incomplete: str, offers: Callable[[], Iterable[tuple[str, str]]]
-) -> "list[CompletionItem]":
+) -> list[CompletionItem]:
     """Return the words of `offers` that begin with `incomplete`, each with its help.
 
     Returns nothing if they can't be read in time. Never raises a DtsError.

@@ -20,7 +20,7 @@ SESSION_PREFIX = "dts_ss_"
 """How the secrets of sessions begin; see stage5_ops/access/login/session_check.py."""
 
 
-def earlier_login() -> "Login | None":
+def earlier_login() -> Login | None:
     """Return the saved login; None if there is none, or if it is damaged."""
     from dts_client.login import saved_login
 
@@ -29,12 +29,12 @@ def earlier_login() -> "Login | None":
     return None
 
 
-def is_session(login: "Login") -> bool:
+def is_session(login: Login) -> bool:
     """Return whether the login has a session instead of a token."""
     return login.token.startswith(SESSION_PREFIX)
 
 
-def offers_sso(server: "Login") -> bool:
+def offers_sso(server: Login) -> bool:
     """Return whether the server has a provider; False if that is unknown."""
     from dts_client.device_login import is_offered
 
@@ -43,7 +43,7 @@ def offers_sso(server: "Login") -> bool:
     return False
 
 
-def log_in_by_sso(server: "Login") -> dict[str, Any]:
+def log_in_by_sso(server: Login) -> dict[str, Any]:
     """Run the device flow, and return the session with its `token`. Raises Refused, Unreachable and Unavailable."""
     from dts_client.device_login import device_flow
 
@@ -64,7 +64,7 @@ def log_in_by_sso(server: "Login") -> dict[str, Any]:
         raise
 
 
-def end_session(login: "Login") -> None:
+def end_session(login: Login) -> None:
     """End the session of a login, if it has one that has not ended yet. Raises DtsError."""
     if is_session(login):
         with closing(_connect(login, login.token)) as http:
@@ -94,7 +94,7 @@ def local_time(text: str) -> str:
     return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M %Z}"
 
 
-def _connect(server: "Login", token: str = "") -> "Http":
+def _connect(server: Login, token: str = "") -> Http:
     from dts_client.http import Http
 
     return Http(server.url, token, SystemClock(), ca=server.ca)

@@ -30,7 +30,7 @@ class Outcome(NamedTuple):
     is_workflow: bool = False
 
     @classmethod
-    def of_workflow(cls, workflow_id: str, answer: Answer, text: str) -> "Outcome":
+    def of_workflow(cls, workflow_id: str, answer: Answer, text: str) -> Outcome:
         code = ExitCode.OK if answer.done or answer is Answer.REQUESTED else ExitCode.REFUSED
         return cls(workflow_id, answer, code, text, is_workflow=True)
 
@@ -49,7 +49,7 @@ def outcomes_of(
 
 
 def change_runs(
-    connection: "TaskConnection",
+    connection: TaskConnection,
     names: Sequence[str],
     change_tasks: Callable[[Sequence[str]], list[Outcome]],
     change_workflow: Callable[[str], Outcome],
@@ -90,7 +90,7 @@ def change_runs(
             yield from [outcome for outcome in tasks if not outcome.code] or tasks
 
 
-def _first_guess(connection: "TaskConnection", names: Sequence[str]) -> list["FoundRun"]:
+def _first_guess(connection: TaskConnection, names: Sequence[str]) -> list[FoundRun]:
     from dts_tools.cli.run_names import FoundRun, exact_run, is_id, only_workflows, run_to_change
 
     # Ids are sent as tasks first, because one request takes hundreds of them.

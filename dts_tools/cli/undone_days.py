@@ -1,10 +1,12 @@
 """Says which days `dts cancel` leaves undone, and closes them if asked to."""
 
+import time
 from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from common.domain.errors import DtsError
+from common.text.timestamps import to_seconds
 from dts_tools.output.console import print_note
 
 if TYPE_CHECKING:
@@ -14,7 +16,7 @@ PATH = "/api/v1/open-work"
 BATCH = 20
 
 
-def report_undone_days(http: "Http", run_ids: Sequence[str], note: str | None) -> None:
+def report_undone_days(http: Http, run_ids: Sequence[str], note: str | None) -> None:
     """Name the work of these cancelled runs, or close it with the `note`. Raises DtsError only if closing fails."""
     ids = iter(run_ids)
     has_closed = False
@@ -32,10 +34,10 @@ def report_undone_days(http: "Http", run_ids: Sequence[str], note: str | None) -
                 has_closed = True
             else:
                 followers = f", also for {', '.join(work['followers'])}" if work["followers"] else ""
-                print_note(
-                    f"{_name(work)} stays undone{followers}. If it need not run: "
-                    f"dts job close '{work['run']['name'] if work['run'] else work['jobId']}' --note TEXT"
-                )
+                # While its agent stops it, the cancelled run is still in progress.
+                run_name = (work["running"] or work["run"])["name"]
+                command = f"dts job close '{run_name}' --note TEXT"
+                print_note(f"{_name(work)} stays undone{followers}. If it need not run: {command}")
     if note and run_ids and not has_closed:
         print_note("Nothing was closed, because the cancel leaves no day undone. `dts status` lists open work.")
 
@@ -45,12 +47,14 @@ def report_followers(closed: Mapping[str, Any]) -> None:
     for work in closed.get("undone", ()):
         command = f"dts retry --open {work['jobId']} --also {work['reason']}"
         if work["reason"] == "unknown":
-            print_note(f"The old server may have run the follower {_name(work)}. Close it too, or run `{command}`.")
+            print_note(f"The follower {_name(work)} may have been done. Close it too, or run `{command}`.")
+        elif to_seconds(work["plannedAt"]) > time.time():
+            print_note(f"The follower {_name(work)} will not start. Close it too, or on that day run `{command}`.")
         else:
             print_note(f"The follower {_name(work)} stays undone. Run it with `{command}`, or close it too.")
 
 
-def _close(http: "Http", work: Mapping[str, Any], note: str) -> None:
+def _close(http: Http, work: Mapping[str, Any], note: str) -> None:
     body = {"jobId": work["jobId"], "workIds": [work["workId"]], "note": note}
     answer = http.ask("POST", f"{PATH}/close", body, again=False)
     print_note(f"{'Closed' if answer['closed'] else 'No longer open'}: {_name(work)}")

@@ -32,7 +32,7 @@ class Uploads:
         """Return the definition with bundle ids in place of paths, and print warnings. Raises InvalidTask."""
         return with_bundle_ids(definition, lambda files, project: self._bundle_id(to_plain(files), folder, project))
 
-    def send(self, connection: "TaskConnection") -> None:
+    def send(self, connection: TaskConnection) -> None:
         """Upload the bundles that the server lacks."""
         for selected in self._selected.values():
             upload(connection, selected)
@@ -54,7 +54,7 @@ class Uploads:
         return self._selected[key].bundle_id
 
 
-def upload(connection: "TaskConnection", selected: "Selected") -> None:
+def upload(connection: TaskConnection, selected: Selected) -> None:
     """Upload a bundle to the API or the archive, with progress on a terminal. Raises Rejected and Unavailable."""
     from dts_client.bundles import Bundles
 

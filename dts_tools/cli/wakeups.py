@@ -39,7 +39,7 @@ class Wakeups(Protocol):
         """Wait until the attempt has output at this offset, or no more can follow."""
 
 
-def wakeups_of(tasks: "Tasks | TaskClient", clock: Clock) -> Wakeups:
+def wakeups_of(tasks: Tasks | TaskClient, clock: Clock) -> Wakeups:
     """Return the wake-ups of an API or a store."""
     http = getattr(tasks, "http", None)
     return _ApiWakeups(http, clock) if http else _StoreWakeups(tasks, clock)  # type: ignore[arg-type]
@@ -76,7 +76,7 @@ class _ApiWakeups:
 class _StoreWakeups:
     """Asks the store for a hint. It waits only for `rest`, because learners' agents send none."""
 
-    def __init__(self, service: "StoreService", clock: Clock) -> None:
+    def __init__(self, service: StoreService, clock: Clock) -> None:
         from common.features.queries.hints import HintListener
 
         self._service, self._clock = service, clock

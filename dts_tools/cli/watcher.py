@@ -4,7 +4,7 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from common.clock import Clock
 from common.domain.errors import Unavailable
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from common.service.tasks import Tasks
     from dts_tools.cli.task_client import TaskClient
 
-T = TypeVar("T")
 
 FIRST_REST, LONGEST_REST = 0.01, 0.25
 """Seconds between two polls."""
@@ -36,7 +35,7 @@ TAIL_PAGE = 1_000_000
 class TaskWatcher:
     """Polls a task, and tolerates short outages of the server. Not thread-safe. Ctrl-C ends any wait."""
 
-    def __init__(self, tasks: "Tasks | TaskClient", clock: Clock, task_id: str, *, follows: bool = False) -> None:
+    def __init__(self, tasks: Tasks | TaskClient, clock: Clock, task_id: str, *, follows: bool = False) -> None:
         self._tasks, self._clock, self._task_id = tasks, clock, task_id
         self._follows = follows
         self._rest = FIRST_REST
@@ -66,7 +65,7 @@ class TaskWatcher:
             task = self.task()
         return task
 
-    def read(self, attempt: int, at: "LogPosition", show: Callable[[bytes], None], *, over: bool) -> "LogPosition":
+    def read(self, attempt: int, at: LogPosition, show: Callable[[bytes], None], *, over: bool) -> LogPosition:
         """Pass on the output after `at`, with a mark for each gap. If the attempt is `over`, wait for all of it."""
         patience = self._clock.monotonic() + LATE
         newest = None
@@ -91,7 +90,7 @@ class TaskWatcher:
                 return replace(at, complete=False)
             self.rest(news=False)
 
-    def _page(self, attempt: int, at: "LogPosition") -> LogPage:
+    def _page(self, attempt: int, at: LogPosition) -> LogPage:
         if at.head:
             return self.request(lambda: self._tasks.read_tail(self._task_id, attempt, at.offset, TAIL_PAGE))
         return self.request(lambda: self._tasks.read_log(self._task_id, attempt, at.offset))
@@ -108,7 +107,7 @@ class TaskWatcher:
         """Like `rest`, but the end of this task ends the wait; see Wakeups."""
         self._wakeups.wait_for_end(task_id, self._next_rest(news=False), brief=brief)
 
-    def await_output(self, attempt: int, at: "LogPosition", *, news: bool, brief: bool = False) -> None:
+    def await_output(self, attempt: int, at: LogPosition, *, news: bool, brief: bool = False) -> None:
         """Like `rest`, but output at this position ends the wait, and so does the task's end; see Wakeups."""
         wanted = WantedOutput(self._task_id, attempt, at.offset, in_tail=at.head > 0)
         self._wakeups.wait_for_output(wanted, self._next_rest(news=news), brief=brief)
@@ -117,7 +116,7 @@ class TaskWatcher:
         self._rest = FIRST_REST if news else min(self._rest * 1.5, LONGEST_REST)
         return self._rest
 
-    def request(self, question: Callable[[], T]) -> T:
+    def request[T](self, question: Callable[[], T]) -> T:
         """Return the answer to a question, which is repeated while the server is away; see PATIENCE."""
         give_up: float | None = None
         while True:
@@ -148,7 +147,7 @@ class LogPosition:
     printed: int = 0
     """How many bytes the attempt has printed up to here, including those that were not kept."""
 
-    def after(self, page: LogPage) -> "LogPosition":
+    def after(self, page: LogPage) -> LogPosition:
         """Return the position after this page, which was read here."""
         end = page.next_offset
         if self.head:
@@ -157,7 +156,7 @@ class LogPosition:
             return LogPosition(end, page.lost, printed=end + page.lost - len(truncation_marker(page.lost)))
         return LogPosition(end, head=0 if page.tail is None else end, printed=end)
 
-    def __add__(self, other: "LogPosition") -> "LogPosition":
+    def __add__(self, other: LogPosition) -> LogPosition:
         complete = self.complete and other.complete
         # The limit counts for each attempt.
         printed = max(self.printed, other.printed)

@@ -11,7 +11,7 @@ from dts_client.resources import item_path
 from dts_client.workflows import PATH
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.revision_notes import old_code_notes, print_repeats, progress_notes, retry_warnings, revision_notes
+from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 from dts_tools.cli.steps import no_workflow, read_steps
 from dts_tools.cli.task_actions import BY, Outcome
 from dts_tools.output.console import print_note
@@ -65,7 +65,6 @@ def repeat(connection: TaskConnection, workflow_id: str, *, followers: bool = Tr
     new_id = connection.tasks.repeat_workflow(workflow_id, BY, followers=followers)
     if not new_id:
         raise no_workflow(workflow_id)
-    print_repeats(connection, new_id)
     return Outcome.of_workflow(new_id, Answer.OK, "")
 
 

@@ -150,5 +150,5 @@ def _free_name(parent: Path, stage: int) -> Path:
 def _steps_of(copy: Path) -> frozenset[str]:
     try:
         return frozenset((copy / STEPS).read_text().split() if (copy / STEPS).is_file() else ())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return frozenset()

@@ -26,7 +26,7 @@ def is_java(folder: StudentFolder) -> bool:
     """Return whether learn.toml starts a program in Java, and none in Python."""
     try:
         words = " ".join(folder.commands().values()).split()
-    except (NoFolder, BadFolder):
+    except NoFolder, BadFolder:
         return False
     runs_java = any(Path(word).name in ("java", "mvn", "mvnw") for word in words)
     return runs_java and not any(word.endswith(".py") for word in words)

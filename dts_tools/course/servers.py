@@ -37,9 +37,9 @@ class Servers:
     """A folder for the files of tasks and programs. It is removed with the servers."""
     redis: Redis
     redis_port: int
-    zookeeper: "KazooClient | None" = None
+    zookeeper: KazooClient | None = None
     zookeeper_port: int = 0
-    bus: "CourseBus | None" = None
+    bus: CourseBus | None = None
     cluster: Cluster | None = None
     """The cluster, for a check that kills one of the servers."""
     password: str = field(default="", repr=False)
@@ -83,7 +83,7 @@ def private_servers(kinds: Sequence[str]) -> Iterator[Servers]:
 
 
 @contextmanager
-def _zookeeper(port: int) -> "Iterator[KazooClient]":
+def _zookeeper(port: int) -> Iterator[KazooClient]:
     from kazoo.client import KazooClient
 
     # A check may stop the server. Students should not see the errors of this client.
@@ -99,7 +99,7 @@ def _zookeeper(port: int) -> "Iterator[KazooClient]":
 
 
 @contextmanager
-def _bus(address: str) -> "Iterator[CourseBus]":
+def _bus(address: str) -> Iterator[CourseBus]:
     from dts_tools.course.bus import CourseBus
 
     with closing(CourseBus(address)) as bus:

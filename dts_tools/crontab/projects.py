@@ -18,7 +18,7 @@ class ProjectLines:
     prefix: str
     projects: Sequence[str]
 
-    def named(self) -> "ProjectLines":
+    def named(self) -> ProjectLines:
         """Return the lines with the prefix of the caller's project, if they need it. Raises NeedsProject."""
         if DEFAULT_PROJECT in self.projects or DEFAULT_PROJECT not in self._owners():
             return self

@@ -54,5 +54,5 @@ def _holds_slot(answer: object, name: str) -> bool:
         return False
     try:
         return name in json.loads(answer[1] or "{}")
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return False

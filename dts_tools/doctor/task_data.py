@@ -98,5 +98,5 @@ def _ms(stamp: str) -> str:
     """Return a time as a score of the indexes; '' if it is invalid, which means now."""
     try:
         return str(to_ms(stamp))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return ""

@@ -13,7 +13,7 @@ LEADER, DEAD, FROZEN = "leader", "dead", "frozen"
 ALIASES = (LEADER, DEAD, FROZEN)
 
 
-def resolve_alias(name: str, states: Iterable[tuple[str, str]], registry: "Registry | None") -> str:
+def resolve_alias(name: str, states: Iterable[tuple[str, str]], registry: Registry | None) -> str:
     """Return the name of the member that an alias stands for. Other names are returned unchanged.
 
     `states` has (name, state) of all members. Raises NoSuchMember if the alias fits no member now.
@@ -29,7 +29,7 @@ def resolve_alias(name: str, states: Iterable[tuple[str, str]], registry: "Regis
     return found
 
 
-def _leader(registry: "Registry | None") -> str:
+def _leader(registry: Registry | None) -> str:
     try:
         leader = registry.leader("scheduler") if registry else None
     except Unavailable as error:

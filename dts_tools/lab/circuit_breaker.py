@@ -4,11 +4,8 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable
-from typing import TypeVar
 
 from common.domain.errors import Unavailable
-
-T = TypeVar("T")
 
 SLOW = 0.5
 """A read that fails after more seconds than these has waited for a time limit."""
@@ -26,7 +23,7 @@ class CircuitBreaker:
         self._reason = ""
         self._retry: threading.Thread | None = None
 
-    def call(self, read: Callable[[], T]) -> T:
+    def call[T](self, read: Callable[[], T]) -> T:
         """Return what `read` returns. Raises Unavailable."""
         with self._lock:
             if self._retry and self._retry.is_alive():
@@ -43,7 +40,7 @@ class CircuitBreaker:
             if self._retry:
                 self._retry.join()
 
-    def _attempt(self, read: Callable[[], T]) -> T:
+    def _attempt[T](self, read: Callable[[], T]) -> T:
         self._timed_out = None
         begun = time.monotonic()
         try:

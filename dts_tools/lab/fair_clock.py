@@ -4,11 +4,8 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import psutil
-
-T = TypeVar("T")
 
 MOST = 4.0
 """A time limit is at most this many times as long as on an idle machine."""
@@ -33,7 +30,7 @@ class FairClock:
         return self._passed
 
 
-def poll_until(look: Callable[[], T], within: float, every: float = 0.02) -> T | None:
+def poll_until[T](look: Callable[[], T], within: float, every: float = 0.02) -> T | None:
     """Call `look` until it returns a true value, for `within` seconds of a FairClock. Returns its last value."""
     clock = FairClock()
     while True:

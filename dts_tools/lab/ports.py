@@ -85,5 +85,5 @@ def _first_ephemeral() -> int:
     """
     try:
         return int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return 32_768

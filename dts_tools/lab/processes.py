@@ -105,7 +105,7 @@ def command_line_of(pid: int) -> list[str]:
     return proc_file(pid, "cmdline").decode(errors="replace").split("\0")[:-1]
 
 
-def spawn(argv: Sequence[str], env: Mapping[str, str], cwd: Path, log: Path) -> "subprocess.Popen[bytes]":
+def spawn(argv: Sequence[str], env: Mapping[str, str], cwd: Path, log: Path) -> subprocess.Popen[bytes]:
     """Start a command in its own session, so that Ctrl-C in the terminal does not reach it. Its output goes to `log`.
 
     The caller must poll the returned object, or the process stays a zombie after its end. Raises OSError.

@@ -2,10 +2,6 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
-
 
 OFTEN, SELDOM = 0.01, 0.05
 """The shortest and the longest pause between two calls, in seconds, unless the caller chooses one."""
@@ -19,7 +15,7 @@ class WaitTimeout(AssertionError):
     """The condition did not become true in time. The message has the last value."""
 
 
-def until(
+def until[T](
     predicate: Callable[[], T],
     within: float = 30.0,
     every: float | None = None,

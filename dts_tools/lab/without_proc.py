@@ -46,7 +46,7 @@ def command_line(pid: int) -> list[str]:
     try:
         return psutil.Process(pid).cmdline()
     # For a process that is just starting or ending, psutil on macOS also lets the others through.
-    except (psutil.Error, OSError, SystemError):
+    except psutil.Error, OSError, SystemError:
         return []
 
 
@@ -56,7 +56,7 @@ def environment(pid: int) -> bytes:
 
     try:
         variables = psutil.Process(pid).environ()
-    except (psutil.Error, OSError, SystemError):
+    except psutil.Error, OSError, SystemError:
         return b""
     return b"".join(os.fsencode(f"{name}={value}\0") for name, value in variables.items())
 
@@ -67,5 +67,5 @@ def open_files(pid: int) -> list[str]:
 
     try:
         return [file.path for file in psutil.Process(pid).open_files()]
-    except (psutil.Error, OSError):
+    except psutil.Error, OSError:
         return []

@@ -144,7 +144,7 @@ def print_details(pairs: Iterable[tuple[str, Cell | str]]) -> None:
         click.echo(f"{name}\t{_plain(value)}")
 
 
-def terminal(stream: IO[str] | None = None) -> "Console":
+def terminal(stream: IO[str] | None = None) -> Console:
     """Return a rich console on `stream` (default stdout), without markup and highlighting."""
     from rich.console import Console
 
@@ -153,7 +153,7 @@ def terminal(stream: IO[str] | None = None) -> "Console":
     )
 
 
-def page_console() -> "Console":
+def page_console() -> Console:
     """Return the console of a demo, a check or the course: of a readable width on a terminal, or plain in a pipe."""
     import shutil
 
@@ -193,7 +193,7 @@ def _plain(cell: Cell | str) -> str:
     return one_line(cell.text if cell.plain is None else cell.plain)
 
 
-def _text(cell: Cell | str, *, lines: bool = False, style: str = "") -> "Text":
+def _text(cell: Cell | str, *, lines: bool = False, style: str = "") -> Text:
     from rich.text import Text
 
     value = cell if isinstance(cell, Cell) else Cell(cell)
@@ -201,7 +201,7 @@ def _text(cell: Cell | str, *, lines: bool = False, style: str = "") -> "Text":
     return Text(shown, style=value.style or style)
 
 
-def _joined(parts: Iterable[Cell | str]) -> "Text":
+def _joined(parts: Iterable[Cell | str]) -> Text:
     from rich.text import Text
 
     return Text(" ").join(_text(part) for part in parts)

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture
-def dts_stage() -> "Iterator[StageFactory]":
+def dts_stage() -> Iterator[StageFactory]:
     """Call it with the number of a stage. That stage then runs in this process, on fakeredis, until the test ends."""
     from dts_tools.testing.stage import StageFactory
 

@@ -20,7 +20,7 @@ The kernel closes it when `dts tiny` ends in any way. So nothing is left, not ev
 """
 
 
-def spawn(command: Sequence[str], folder: Path, environment: Mapping[str, str]) -> "subprocess.Popen[bytes]":
+def spawn(command: Sequence[str], folder: Path, environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
     """Start a command in a new session. Closing its `stdin` kills it and the processes that it has started."""
     child = subprocess.Popen(
         [*WITH_LIFELINE, *command],
@@ -46,7 +46,7 @@ class TinyProcess:
     """A thread passes each line of the process to `on_line`, and its exit code to `on_crash` unless it was killed."""
 
     def __init__(
-        self, child: "subprocess.Popen[bytes]", on_line: Callable[[str], None], on_crash: Callable[[int], None]
+        self, child: subprocess.Popen[bytes], on_line: Callable[[str], None], on_crash: Callable[[int], None]
     ) -> None:
         self._child = child
         self._frozen = self._killed = False

@@ -12,7 +12,7 @@
   <version>1.0</version>
 
   <properties>
-    <java.version>17</java.version>
+    <java.version>25</java.version>
     <start-class>billing.Application</start-class>
   </properties>
 
@@ -34,7 +34,7 @@
     <dependency>
       <groupId>com.squareup.okhttp3</groupId>
       <artifactId>logging-interceptor</artifactId>
-      <version>4.12.0</version>
+      <version>5.5.1</version>
     </dependency>
     <dependency>
       <groupId>io.gsonfire</groupId>

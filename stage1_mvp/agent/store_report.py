@@ -19,7 +19,7 @@ log = logging.getLogger("dts.reporter")
 class StoreReport:
     """A Report that writes directly to the store (stages 1 and 2)."""
 
-    def __init__(self, store: "CoreStore", agent: str) -> None:
+    def __init__(self, store: CoreStore, agent: str) -> None:
         self._store = store
         self._agent = agent
 

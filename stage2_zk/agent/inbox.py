@@ -265,7 +265,7 @@ class QueuedAssignments(AssignedAttempts):
         agent: str,
         boot_id: str,
         queue: Queue[Dispatch],
-        store: "TaskStore",
+        store: TaskStore,
         *,
         in_flight: Callable[[], set[Attempt]],
         clock: Clock,

@@ -33,7 +33,7 @@ class EpochConflictResolver(Service):
 
     name = "scheduler"
 
-    def __init__(self, store: TaskStore, term: Term, zookeeper: "ZooKeeperRegistry | None" = None) -> None:
+    def __init__(self, store: TaskStore, term: Term, zookeeper: ZooKeeperRegistry | None = None) -> None:
         """Set up the handling of a store that refuses this leader, because it has seen a larger epoch (term number).
 
         With `zookeeper`, which numbers the terms, the numbering can be raised past the stored epoch. Without it, the

@@ -9,7 +9,7 @@ import logging
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.contracts import Candidate, Queue
@@ -34,8 +34,6 @@ MARKER_RESEND_INTERVAL = 2.0
 """After how many seconds to send a marker again."""
 PROBE_TTL = 30.0
 """For how many seconds a decision holds. In stage 5, a boot that was gone can come back and send more updates."""
-
-Suspect = TypeVar("Suspect", bound=Task | Candidate)
 
 
 class _ProbeKey(NamedTuple):
@@ -90,7 +88,7 @@ class BusDelayCheck(Service):
         self.wakeup: threading.Event = threading.Event()
         """Wakes this service when a new test begins."""
 
-    def without_bus_delay(self, suspects: Sequence[Suspect]) -> list[Suspect]:
+    def without_bus_delay[Suspect: Task | Candidate](self, suspects: Sequence[Suspect]) -> list[Suspect]:
         """Return the late agents or tasks for which a delay of the message bus is ruled out.
 
         An agent is silent, or has not started a task. It may be broken, or the bus may be. The agent is blamed only

@@ -1,17 +1,17 @@
 """Creates the model of a response from the TypedDict that its operation returns, so that both have one declaration."""
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Annotated, Any, NotRequired, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, NotRequired, get_args, get_origin, get_type_hints
 
 from pydantic import BaseModel, Field, create_model
 from pydantic.alias_generators import to_snake
 
 from dts_client.json_types import ApiField
 
-Model = TypeVar("Model", bound=BaseModel)
 
-
-def fields_from(document: type, *, without: Collection[str] = ()) -> Callable[[type[Model]], type[Model]]:
+def fields_from[Model: BaseModel](
+    document: type, *, without: Collection[str] = ()
+) -> Callable[[type[Model]], type[Model]]:
     """Return a class decorator that gives a model the fields of the TypedDict `document`, except those in `without`.
 
     For example, if the TypedDict has the key `taskId: str`, a decorated model with an empty body gets that field.

@@ -83,16 +83,19 @@ def cancel_tasks(context: Context, request: Request) -> Reply:
 
 def retry_tasks(context: Context, request: Request) -> Reply:
     """Run many tasks again, by their ids or by a filter. 200: it waits to run again; 409: refused; 429: no room."""
-    # `_apply_to_chosen` calls `retry` once with all ids, and then `result` for each task. `retry` leaves two things
+    # `_apply_to_chosen` calls `retry` once with all ids, and then `result` for each task. `retry` leaves three things
     # for `result`:
     ended = set[str]()  # the tasks whose retry was refused although they have ended
+    conflicts: dict[str, str] = {}  # why each task was refused whose work another run has done
     notes: dict[str, dict[str, Any]] = {}  # the fields `warning` and `warnings` of each retried task, by its id
 
     def retry(ids: Sequence[str]) -> Sequence[Answer]:
-        retry_notes = RetryNotes(context, ids, followers=request.body.followers)
+        retry_notes = RetryNotes(context, ids)
         answers = _retry_in_store(context, request, ids)
         log_outcomes("retried", request, zip(answers, ids, strict=True))
         notes.update(retry_notes.after_retry(_ids_with_answer(ids, answers, Answer.OK)))
+        for task_id in _ids_with_answer(ids, answers, Answer.CONFLICT):
+            conflicts[task_id] = retry_notes.why_refused(task_id)
         # STALE_STATE usually means that the task has not ended. If it has, `result` gives another reason.
         refused = _ids_with_answer(ids, answers, Answer.STALE_STATE)
         ended.update(_find_ended(context, refused))
@@ -101,6 +104,8 @@ def retry_tasks(context: Context, request: Request) -> Reply:
     def result(task_id: str, answer: Answer) -> BulkResult:
         if answer is Answer.STALE_STATE and task_id in ended:
             why = "it has ended, but a task that needs it has not, or it can't run again; retry it alone to see which"
+            return _failed(REFUSED["retry", answer].problem(why), task_id)
+        if why := conflicts.get(task_id, ""):
             return _failed(REFUSED["retry", answer].problem(why), task_id)
         return _retry_result(task_id, answer) | cast(BulkResult, notes.get(task_id, {}))
 

@@ -94,7 +94,7 @@ class TlsConnection:
                 return
             except ssl.SSLWantReadError:
                 pass  # TLS needs more bytes from the socket, which are received below
-            except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+            except ssl.SSLEOFError, ssl.SSLZeroReturnError:
                 return
             except ssl.SSLError as error:
                 raise _as_connection_reset(error) from error

@@ -206,9 +206,7 @@ def _with_tail(read: Callable[[int, int], LogPage], last_head_page: LogPage, tai
         position = page.next_offset
 
 
-def stream_log(
-    context: Context, request: Request, form: "Form | None" = None, *, by_position: bool = False
-) -> Response:
+def stream_log(context: Context, request: Request, form: Form | None = None, *, by_position: bool = False) -> Response:
     """Follow a task's output, through all further attempts, as server-sent events: `log` with `{"attempt", "offset",
     "text"}` and, when the task has ended, `end` with `{"taskId", "status", "attempt"}`. To continue after a lost
     connection, send the id of the last event as Last-Event-ID. With `tail=true`, output beyond the first half of
@@ -295,7 +293,7 @@ class _Stream:
     """Produces the server-sent events for one client, through all further attempts of a task."""
 
     def __init__(
-        self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: "Form"
+        self, context: Context, task_id: str, position: Position, query: requests.StreamLog, form: Form
     ) -> None:
         """Set up a stream of the task's output from `position` on. `form` turns each page into an event's data."""
         self._context = context
@@ -315,7 +313,7 @@ class _Stream:
         self._expects_hint = False
         """Whether a hint will announce the next output."""
 
-    def events(self, *, by_position: bool) -> Generator[bytes, None, None]:
+    def events(self, *, by_position: bool) -> Generator[bytes]:
         """Yield the events, until the task has ended or the API stops.
 
         The web console sets `by_position`. Then even the head is read with `read_tail`, whose offsets count all bytes

@@ -67,7 +67,7 @@ NOT_FOUND = _kind("NOT_FOUND", 404, "There is no such thing")
 METHOD_NOT_ALLOWED = _kind("METHOD_NOT_ALLOWED", 405, "This can't be done here")
 ID_TAKEN = _kind("ID_TAKEN", 409, "The taskId or requestId belongs to a task with another body")
 ALREADY_FINAL = _kind("ALREADY_FINAL", 409, "The task has ended already")
-ALREADY_DONE = _kind("ALREADY_DONE", 409, "The job does its work only once, and another run has done this work")
+ALREADY_DONE = _kind("ALREADY_DONE", 409, "Another run has done this work, is doing it, or may have done it")
 NOT_FINAL = _kind("NOT_FINAL", 409, "The task has not ended yet")
 NOT_WAITING = _kind("NOT_WAITING", 409, "The task does not wait for an approval")
 APPROVAL_EXPIRED = _kind("APPROVAL_EXPIRED", 409, "The request for approval has expired")
@@ -176,9 +176,7 @@ REFUSED: Mapping[tuple[str, Answer], StoreProblem] = {
         "the task queue has no room for it or its workflow, by its bound or by the quota maxWaiting; "
         "retry it later, or retry it or its workflow alone",
     ),
-    ("retry", Answer.CONFLICT): StoreProblem(
-        ALREADY_DONE, "its job has `once`, and its work is done or may be; retry it alone to see by which run"
-    ),
+    ("retry", Answer.CONFLICT): StoreProblem(ALREADY_DONE, "its work is done or may be; retry it alone to see why"),
     ("retry", Answer.TERMINAL): StoreProblem(SUCCEEDED, "it succeeded; submit it again to repeat it"),
 }
 """The problem for each pair of operation and refusing answer. The command line uses the same texts."""
@@ -203,12 +201,21 @@ def task_not_found(task_id: str) -> Problem:
     return Problem(NOT_FOUND, f"there is no task {_shorten(task_id)!r}")
 
 
+def _already_done(error: AlreadyDone) -> Problem:
+    found = obstacle_of(error)
+    advice = (
+        "To do it again, an operator posts `jobId` and `workId` to /api/v1/open-work/again, and repeats the request"
+    )
+    if found.state == "partial":
+        advice = f"To finish {found.run_name}, retry it. {advice}"
+    details = {"jobId": found.job_id, "workId": found.work_id, "state": found.state, "run": found.run_name or None}
+    return Problem(ALREADY_DONE, str(error), retry_after=None, **details, advice=advice)
+
+
 def problem_from_error(error: DtsError) -> Problem:
     """Return the problem for an error of dts."""
     if isinstance(error, AlreadyDone):
-        found = obstacle_of(error)
-        run = found.run_name or None
-        return Problem(ALREADY_DONE, str(error), jobId=found.job_id, workId=found.work_id, state=found.state, run=run)
+        return _already_done(error)
     for refusal, kind in _REFUSALS.items():
         if isinstance(error, refusal):
             return Problem(kind, str(error))

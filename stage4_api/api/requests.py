@@ -142,7 +142,7 @@ def parse_body(body: Body | None, raw: bytes) -> Any:
     try:
         # If this fails, `_check_json` raises a clearer error for a body that is not even JSON.
         return body.parse(raw)
-    except (InvalidTask, InvalidSchedule, InvalidWorkflow, InvalidJob, InvalidCalendar):
+    except InvalidTask, InvalidSchedule, InvalidWorkflow, InvalidJob, InvalidCalendar:
         _check_json(raw)
         raise
     except ValidationError as error:

@@ -9,7 +9,6 @@ import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Generic, TypeVar
 
 from common.clock import Clock
 from common.domain.batches import batches
@@ -19,8 +18,6 @@ from common.features.queries.hints import HintListener
 from common.features.queries.reader import Progress
 from common.features.queries.watches import CHANGE, END
 from common.service.tasks import TaskService
-
-T = TypeVar("T")
 
 log = logging.getLogger("dts.api")
 
@@ -33,7 +30,7 @@ BATCH_SIZE = 1000
 """The most tasks in one call."""
 
 
-class Waiter(Generic[T]):
+class Waiter[T]:
     """One waiting thread. Each waiter has its own event, so that a change of one task doesn't wake the waiters of
     others.
     """
@@ -49,7 +46,7 @@ class Waiter(Generic[T]):
         self.wakeup = threading.Event()
 
 
-class TaskWatcher(Generic[T]):
+class TaskWatcher[T]:
     """Lets threads wait until a task changes. One background thread polls all these tasks. Thread-safe."""
 
     def __init__(
@@ -177,7 +174,7 @@ class HintedWatcher(TaskWatcher[Progress | None]):
         self._wait_for_hint_or_poll(task_id, END, waiter, seconds)
 
     @contextmanager
-    def following(self, task_id: str) -> Iterator["OutputWatch"]:
+    def following(self, task_id: str) -> Iterator[OutputWatch]:
         """Yield a watch for the task's changes and its output."""
         waiter: Waiter[Progress | None] = Waiter(None)
         with self._register_waiter(task_id, waiter), self.hints.listening(task_id, CHANGE, waiter.wakeup):

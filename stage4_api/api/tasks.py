@@ -103,7 +103,7 @@ def cancel_task(context: Context, request: Request) -> Reply:
 def retry_task(context: Context, request: Request) -> Reply:
     """Run a FAILED or CANCELLED task again, with all its retries."""
     task_id = request.path["taskId"]
-    retry_notes = RetryNotes(context, [task_id], followers=request.body.followers)
+    retry_notes = RetryNotes(context, [task_id])
     # Followers are the jobs that start when this task ends. The request can leave them out.
     (answer,) = context.service.retry([task_id], request.actor, request.body.followers)
     log_outcomes("retried", request, [(answer, task_id)])

@@ -3,14 +3,12 @@
 import threading
 from collections.abc import Callable
 from math import inf
-from typing import Generic, TypeVar
 
 from common.clock import Clock
 from common.domain.errors import DtsError
 from common.features.queries.overview import Health
 from common.process.service import SLEEP_UNTIL_WOKEN, Service
 
-T = TypeVar("T")
 FIRST_READ_TIMEOUT = 1.0
 """How many seconds the first caller waits for a value."""
 DEMAND_CHECK_INTERVAL = SLEEP_UNTIL_WOKEN
@@ -19,7 +17,7 @@ POLL_INTERVAL = 0.5
 """Seconds between two reads."""
 
 
-class Poller(Service, Generic[T]):
+class Poller[T](Service):
     """Calls `read` repeatedly, as long as callers ask for the value. Thread-safe."""
 
     def __init__(

@@ -23,7 +23,7 @@ class Member(NamedTuple):
     role: str
 
 
-def members(service: TaskService, project: str, access: "AccessControl") -> list[Member]:
+def members(service: TaskService, project: str, access: AccessControl) -> list[Member]:
     """Return who has a role in this project alone, or with EVERYWHERE on the whole server.
 
     Only a task-api knows the token file and the login file. The caller must be an admin of `project`.

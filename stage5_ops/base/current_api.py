@@ -9,6 +9,6 @@ if TYPE_CHECKING:
     from stage4_api.api.app import Api
 
 
-def current_api() -> "Api":
+def current_api() -> Api:
     """Return the application that handles this request. Raises RuntimeError outside of a request."""
     return cast("Api", current_app)

@@ -5,13 +5,13 @@ They are stored as JSON in the field `gaps` of a task's hash, beside the value.
 
 import json
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 from pydantic_core import from_json
 
 from common.features.stage5.secret_values import MASKED
 
-Gaps: TypeAlias = "str | dict[str, Gaps]"
+type Gaps = str | dict[str, Gaps]
 """Why a whole value is a gap, or the gaps of its parts by their keys and positions. Empty if it has none."""
 MASK = "***"
 SKIPPED, FAILED, CANCELLED = MISSING = "skipped", "failed", "cancelled"
@@ -57,7 +57,7 @@ def _masked_parts(before: Any, after: Any) -> Gaps:
         return ""
     # Its parts are listed only to distinguish masks from asterisks that the task has returned itself.
     if has_mask(before) and isinstance(after, list) and len(before) == len(after):
-        return gaps_of_parts(enumerate(map(_masked_parts, before, after)))
+        return gaps_of_parts(enumerate(map(_masked_parts, before, after, strict=False)))
     if has_mask(before) and isinstance(after, dict) and before.keys() == after.keys():
         return gaps_of_parts((key, _masked_parts(before[key], part)) for key, part in after.items())
     return MASKED

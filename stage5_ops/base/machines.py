@@ -1,9 +1,7 @@
 """Where a job or a schedule runs."""
 
 from collections.abc import Mapping
-from typing import Any
-
-from typing_extensions import TypedDict
+from typing import Any, TypedDict
 
 from common.features.queries.overview import AGENT_LABEL
 

@@ -86,7 +86,7 @@ class RunRef:
         """Its name in indexes, like `job:<id>:runs`, and in the archive."""
         return f"{self.kind}:{self.id}"
 
-    def key(self, keys: "Keys") -> str:
+    def key(self, keys: Keys) -> str:
         """Return the key of its hash."""
         return keys.task(self.id) if self.kind == "task" else keys.workflow(self.id)
 

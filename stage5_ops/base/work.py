@@ -28,7 +28,7 @@ class Work:
         """Return the work that a schedule repeats each day."""
         return cls.of({name: value for name, value in params.items() if not _is_date(value)})
 
-    def differences(self, other: "Work") -> set[str]:
+    def differences(self, other: Work) -> set[str]:
         """Return the names of the parameters that differ."""
         return {name for name, _ in self.digests.items() ^ other.digests.items()}
 

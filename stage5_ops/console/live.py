@@ -105,7 +105,7 @@ class _OpenPage:
                     yield b"\n"
                     continue
                 content = self.content(0.0 if changed else context.clock.time() - rest / 2, newest)
-            except (NoSession, Problem, DtsError):
+            except NoSession, Problem, DtsError:
                 # The browser asks again, and gets the error.
                 return
             rest = FIRST_REST if changed or MOVING_BAR in content else min(2 * rest, LONGEST_REST)

@@ -57,20 +57,20 @@ def manual_html(text: str, page: str) -> Markup:
     return _render(_parse(text, page))
 
 
-def _markdown() -> "MarkdownIt":
+def _markdown() -> MarkdownIt:
     # Imported on first use, because most API processes never show the manual.
     from markdown_it import MarkdownIt
 
     return MarkdownIt("commonmark", {"html": False}).enable("table")
 
 
-def _anchor_token(anchor: str) -> "Token":
+def _anchor_token(anchor: str) -> Token:
     from markdown_it.token import Token
 
     return Token("html_inline", "", 0, content=f'<a name="{anchor}"></a>')
 
 
-def _parse(text: str, page: str) -> list["Token"]:
+def _parse(text: str, page: str) -> list[Token]:
     blocks = _markdown().parse(_COMMENT.sub("", text))
     pages = names()
     for block in blocks:
@@ -86,7 +86,7 @@ def _parse(text: str, page: str) -> list["Token"]:
     return blocks
 
 
-def _rewrite_links(tokens: list["Token"], page: str, pages: Collection[str]) -> None:
+def _rewrite_links(tokens: list[Token], page: str, pages: Collection[str]) -> None:
     """Point links to the console's addresses. A link to another file of the repository keeps only its text."""
     address = ""
     for token in tokens:
@@ -104,6 +104,6 @@ def _address(link: str, page: str, pages: Collection[str]) -> str:
     return f"/manual/{name}{mark}{anchor}" if name in pages else ""
 
 
-def _render(blocks: list["Token"]) -> Markup:
+def _render(blocks: list[Token]) -> Markup:
     markdown = _markdown()
     return Markup(markdown.renderer.render(blocks, markdown.options, {}))  # noqa: S704  HTML in the text is escaped

@@ -23,7 +23,7 @@ _ABOUT_A_JOB = ("found.late-job", "found.follower", "found.hook")
 """The summaries of problems whose first value is a job's id."""
 
 
-def caller_name(by: str | None, words: "Catalogue") -> str:
+def caller_name(by: str | None, words: Catalogue) -> str:
     """Return `admin` for `vm/admin`, and words for a schedule or a webhook.
 
     The hash in a name like `alice~3f9a1c0b2d4e5f60` stays, because people may be able to choose the part before it.

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from stage5_ops.console.catalogue import Catalogue
 
 
-def translated(text: str, words: "Catalogue") -> str:
+def translated(text: str, words: Catalogue) -> str:
     """Return a message in the user's language. Plain text, and messages with an unknown id, stay English."""
     if not text:
         # Templates also pass missing fields.
@@ -30,7 +30,7 @@ def translated(text: str, words: "Catalogue") -> str:
     return shown
 
 
-def translated_error(error: str, words: "Catalogue") -> str:
+def translated_error(error: str, words: Catalogue) -> str:
     """Like `translated`, for the error of a task. A plain one may be the task's own text, so it stays."""
     if error and not isinstance(error, Phrase):
         error = with_phrase_id(error)
@@ -50,7 +50,7 @@ def in_language(text: str, language: str) -> str:
     version, values = messages[text.id], [in_language(value, language) for value in text.values]
     try:
         return version.join(values) if text.id == "list" else version.format(*values)
-    except (IndexError, TypeError, ValueError):
+    except IndexError, TypeError, ValueError:
         # Another version of dts has other values for this id.
         return text
 

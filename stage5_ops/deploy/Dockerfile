@@ -1,7 +1,7 @@
 # The image of dts; docs/docker.md shows how to use it. In the root of a checkout:
 #   git archive HEAD | docker build -f stage5_ops/deploy/Dockerfile -t dts:local -
 # This sends only committed files to Docker, whatever else is in the checkout.
-FROM python:3.12-slim AS build
+FROM python:3.15-slim AS build
 WORKDIR /src
 ENV UV_NO_CACHE=1 UV_PYTHON_DOWNLOADS=never
 RUN pip install --no-cache-dir "uv>=0.9,<1"
@@ -27,7 +27,7 @@ RUN uv build --wheel --out-dir dist && uv pip install --python /opt/dts --no-dep
     && install stage5_ops/deploy/entrypoint.sh /opt/dts/bin/dts-entrypoint
 
 # No `dts launcher install` here: Docker blocks clone3 by default. Where it is allowed, glibc 2.39 or later is used.
-FROM python:3.12-slim
+FROM python:3.15-slim
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl git jq openssh-client \
     && rm -rf /var/lib/apt/lists/*

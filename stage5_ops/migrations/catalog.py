@@ -17,8 +17,8 @@ from stage5_ops.migrations.store import (
     job_order,
     job_trust,
     notification_queues,
-    open_work,
 )
+from stage5_ops.migrations.store.work_records import migration as work_records
 
 Progress = Callable[[str], object]
 """Takes a line that says how far the work is. Call it before each batch, because it raises if the work must stop."""
@@ -41,7 +41,8 @@ MIGRATIONS = (
     Migration(3, "the leader's epoch and the used features", epoch_and_features.migrate, epoch_and_features.KEYS),
     Migration(4, "the queues of notifications", notification_queues.migrate, notification_queues.KEYS),
     Migration(5, "the trust of jobs", job_trust.migrate),
-    Migration(6, "the records of open work", open_work.migrate),
+    # Migration 9 also does the work of migration 6.
     Migration(7, "the shell of imported crontab lines", crontab_lines.migrate),
     Migration(8, "the order of runs", job_order.migrate),
+    Migration(9, "the records of work", work_records.migrate, work_records.KEYS),
 )

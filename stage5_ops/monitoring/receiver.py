@@ -40,7 +40,7 @@ class _Handler(BaseHTTPRequestHandler):
             return
         try:
             received = list(lines(json.loads(self.rfile.read(int(length)))))
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             # After a 4xx status, Alertmanager does not repeat the message.
             self.send_error(400)
             return

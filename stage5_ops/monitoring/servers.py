@@ -35,7 +35,7 @@ class MonitoringServers:
 
     prometheus: str
     alertmanager: str
-    processes: Sequence["subprocess.Popen[bytes]"]
+    processes: Sequence[subprocess.Popen[bytes]]
 
     @property
     def works(self) -> bool:
@@ -88,7 +88,7 @@ def _listening(on_alert: OnAlert) -> Iterator[AlertReceiver]:
 @contextmanager
 def _running(
     folder: Path, name: str, command: Callable[[int], Sequence[str]]
-) -> Iterator[tuple["subprocess.Popen[bytes]", int]]:
+) -> Iterator[tuple[subprocess.Popen[bytes], int]]:
     """Start a server on a free port, and wait until it is ready. If the port is in use meanwhile, try another one."""
     for port in free_ports():
         with _process(folder, name, command(port)) as process:
@@ -102,7 +102,7 @@ def _running(
 
 
 @contextmanager
-def _process(folder: Path, name: str, command: Sequence[str]) -> Iterator["subprocess.Popen[bytes]"]:
+def _process(folder: Path, name: str, command: Sequence[str]) -> Iterator[subprocess.Popen[bytes]]:
     with (folder / f"{name}.log").open("ab") as log:
         # In its own session, the server does not receive Ctrl-C. This process stops it.
         process = subprocess.Popen(
@@ -125,14 +125,14 @@ def _process(folder: Path, name: str, command: Sequence[str]) -> Iterator["subpr
             process.wait()
 
 
-def _ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
+def _ready(process: subprocess.Popen[bytes], port: int) -> bool:
     """Wait until the server is ready. Returns False if it ended, or after READY_WITHIN."""
 
     def answers() -> bool:
         try:
             with open_url(f"http://{LOOPBACK}:{port}/-/ready", timeout=2) as answer:
                 return bool(answer.status == 200)
-        except (URLError, OSError):
+        except URLError, OSError:
             return False
 
     try:

@@ -62,9 +62,9 @@ class FaultInjector:
         self._cluster, self._redis, self._rng, self._lease = cluster, redis, rng, lease
         self.write_through()
 
-    def strike(self, kind: FaultKind) -> InjectedFault:
-        """Inject a fault, wait, heal it, and return its times."""
-        member = self._whom(kind)
+    def strike(self, kind: FaultKind, member: str = "") -> InjectedFault:
+        """Inject a fault, wait, heal it, and return its times. By default, it hits any member with that role."""
+        member = member or self._whom(kind)
         begun = time.time()
         self._cluster.fault(kind.verb, member)
         self._passed(self._how_long(kind))
@@ -164,5 +164,5 @@ def _done(ask: Callable[[], bool]) -> bool:
 
     try:
         return ask()
-    except (RedisError, OSError):
+    except RedisError, OSError:
         return False

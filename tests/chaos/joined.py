@@ -116,6 +116,17 @@ class JoinedFaults:
             witness.dismiss()
         return InjectedFault(kind, name, begun, healed)
 
+    def labels(self) -> dict[str, str]:
+        """Return labels that only a joined agent has; none if there is no such agent."""
+        return {"seat": self._seats[-1].label} if self._seats else {}
+
+    def hit(self, name: str, verb: str) -> bool:
+        """Inject a fault without a witness, and heal it. Returns False if no joined agent has this name."""
+        seat = next((seat for seat in self._seats if seat.agent.name == name), None)
+        if seat:
+            self._faults[verb](seat)
+        return bool(seat)
+
     def heal_all(self) -> None:
         for seat in self._seats:
             seat.proxy.fault = ""

@@ -28,7 +28,7 @@ from tests.support.shared_stage import stage_on_shared_servers
 
 pytestmark = pytest.mark.long
 
-HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed")
+HURT = ("redis frozen", "redis killed", "zookeeper frozen", "leader frozen", "agent killed during a payment")
 """The faults that no other test injects into a whole system under load."""
 SMALL = (
     *("--profile", "embedded", "--archive", "none", "--seed", "1", "--rate", "3"),
@@ -68,6 +68,7 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
         "audit",
         "repairs",
         "once",
+        "payouts",
     )
     assert all(f"{name}\t0 of " in shown.stdout for name in (*loads, "projects"))
 

@@ -12,11 +12,16 @@ REPAIRS = f"{AUTOMATION}/repairs"
 GUARDS = (
     *tested_by(
         "stage5/automation/once/test_once.py",
-        ("once: no second run", f"{STORE}/hooks.lua", "or new.job and Once.admit", "or false and Once.admit"),
-        ("once: no retry of done work", f"{STORE}/hooks.lua", "or Once.admit_retry", "or false and Once.admit_retry"),
+        ("once: no second run", f"{STORE}/hooks.lua", "or new.piece and WorkGate", "or false and WorkGate"),
+        (
+            "once: no retry of done work",
+            f"{STORE}/hooks.lua",
+            "or WorkGate.admit_retry",
+            "or false and WorkGate.admit_retry",
+        ),
         (
             "once: only the person who insists",
-            "stage5_ops/automation/open_work/scripts/once.lua",
+            "stage5_ops/automation/open_work/scripts/gate.lua",
             "key) == caller() and",
             "key) and",
         ),

@@ -62,7 +62,7 @@ def test_works():
 CI = (ROOT / ".ci/test", "test")
 
 
-def run(folder: Path, tests: str, *command: str | Path, options: str = "") -> "subprocess.CompletedProcess[str]":
+def run(folder: Path, tests: str, *command: str | Path, options: str = "") -> subprocess.CompletedProcess[str]:
     """Run a command in a project that has these tests and our plug-ins."""
     (folder / "test_it.py").write_text(HEAD + tests)
     plugins = " ".join(

@@ -26,7 +26,7 @@ def names_in(text: str) -> Iterator[str]:
 def resolves(name: str) -> bool:
     try:
         resolve_name(name)
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return False
     return True
 

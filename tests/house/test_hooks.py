@@ -1,10 +1,10 @@
 """Hooks name their objects by strings. mypy reads this file, and so compares each object with its `Hook`."""
 
 from pkgutil import resolve_name
-from typing import TypeVar
 
 import pytest
 
+from common.features import store_hooks
 from common.features.admission import admit
 from common.features.audit import store as audit
 from common.features.operations.declarations import operations_of
@@ -29,13 +29,15 @@ from stage5_ops.automation.calendars.working_days import expiring_calendars, rea
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
+from stage5_ops.automation.open_work.run_store import renew_for_retry
+from stage5_ops.automation.open_work.starts import with_scheduled_piece
 from stage5_ops.automation.pause_records.terminal import mark_paused
 from stage5_ops.automation.pause_records.texts import lost_pause_warnings
 from stage5_ops.automation.pauses.decision import decide_with_pauses
 from stage5_ops.automation.pauses.warnings import schedule_warnings
-from stage5_ops.automation.reruns.backfills import backfill_warnings, run_now_warnings
+from stage5_ops.automation.reruns.backfills import backfill_warnings, check_run_now
 from stage5_ops.automation.reruns.operations import StoreRetries
-from stage5_ops.automation.reruns.retries import retry_tasks, retry_workflow
+from stage5_ops.automation.reruns.retries import retry_tasks
 from stage5_ops.automation.untrusted_work import refuse_if_no_agent_accepts, sandbox_warnings_by_id
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
@@ -50,10 +52,8 @@ from tests.support.hooks import hook_targets
 
 pytestmark = pytest.mark.long
 
-T = TypeVar("T")
 
-
-def _loaded(hook: Hook[T], expected: T) -> object:
+def _loaded[T](hook: Hook[T], expected: T) -> object:
     assert hook.target is expected
     return expected
 
@@ -79,8 +79,9 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(pause_notes._MARK_PAUSED, mark_paused),
         _loaded(pause_notes._LOST_PAUSES, lost_pause_warnings),
         _loaded(stage5.RETRY_TASKS, retry_tasks),
-        _loaded(workflows.RETRY_WORKFLOW, retry_workflow),
-        _loaded(schedules.RUN_NOW_WARNINGS, run_now_warnings),
+        _loaded(schedules.CHECK_RUN_NOW, check_run_now),
+        _loaded(schedules.WITH_PIECE, with_scheduled_piece),
+        _loaded(store_hooks._RENEW_PIECES, renew_for_retry),
         _loaded(store_format.MIGRATE, migrate_at_start),
         _loaded(IN_PROCESS_HTTP, InProcessHttp),
         _loaded(stage5.COMMAND_STORE, command_store),

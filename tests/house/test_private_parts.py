@@ -47,7 +47,7 @@ USED = {
 PARTS = [(owner, name) for owners in USED.values() for owner, names in owners.items() for name in names.split()]
 LIBRARIES = {re.split("[.:]", owner)[0] for owner, _ in PARTS}
 NOT_OF_LIBRARIES = {
-    *("_asdict", "_exit", "_fields", "_getframe", "_make", "_name_", "_replace", "_sslobj", "_value", "_value_"),
+    *("_asdict", "_exit", "_fields", "_getframe", "_make", "_name_", "_replace", "_value", "_value_"),
     *("_Server", "_check_size", "_clock", "_operation_names", "_redis", "_store"),
 }
 """Private names of Python, and those that one file of dts uses from another."""
@@ -60,7 +60,7 @@ PRIVATE = re.compile(r"_[a-zA-Z]\w*")
 def code_of(owner: str) -> str:
     """Return the code of a module, or of a class and its bases, without docstrings and comments."""
     found = pkgutil.resolve_name(owner)
-    parts = [part for part in getattr(found, "__mro__", [found]) if part is not object]
+    parts = [part for part in getattr(found, "__mro__", [found]) if part is found or "__firstlineno__" in vars(part)]
     return re.sub(r'(?s:""".*?""")|# .*', "", "\n".join(map(inspect.getsource, parts)))
 
 

@@ -20,17 +20,17 @@ def test_an_old_python_is_reported_with_the_required_version(tmp_path: Path) -> 
     _program(tmp_path / "python", "echo 2.7.18")
     ended = _set_up(tmp_path)
     assert ended.returncode != 0
-    assert "needs Python 3.11 or newer; found: python3 is 3.9.2, python is 2.7.18." in ended.stderr
+    assert "needs Python 3.15 or newer; found: python3 is 3.9.2, python is 2.7.18." in ended.stderr
 
 
 def test_a_missing_python_is_reported(tmp_path: Path) -> None:
     ended = _set_up(tmp_path)
     assert ended.returncode != 0
-    assert "needs Python 3.11 or newer; found: no python3 that runs." in ended.stderr
+    assert "needs Python 3.15 or newer; found: no python3 that runs." in ended.stderr
 
 
 def test_an_explicitly_selected_old_python_is_not_replaced(tmp_path: Path) -> None:
-    _program(tmp_path / "python3", "echo 3.12.1")
+    _program(tmp_path / "python3", "echo 3.15.1")
     _program(tmp_path / "old", "echo 3.10.13")
     ended = _set_up(tmp_path, PYTHON="old")
     assert ended.returncode != 0
@@ -38,17 +38,17 @@ def test_an_explicitly_selected_old_python_is_not_replaced(tmp_path: Path) -> No
 
 
 def test_a_python_without_venv_is_reported_with_the_missing_package(tmp_path: Path) -> None:
-    _program(tmp_path / "python3", 'case "$2" in *version_info*) echo 3.11.2 ;; *) exit 1 ;; esac')
+    _program(tmp_path / "python3", 'case "$2" in *version_info*) echo 3.15.1 ;; *) exit 1 ;; esac')
     ended = _set_up(tmp_path)
     assert ended.returncode != 0
-    assert "python3 (3.11.2) has neither pip nor the ensurepip module" in ended.stderr
+    assert "python3 (3.15.1) has neither pip nor the ensurepip module" in ended.stderr
     assert "apt install python3-venv" in ended.stderr
 
 
 def test_a_newer_python_with_another_name_is_found(tmp_path: Path) -> None:
     _program(tmp_path / "python3", "echo 3.9.2")
-    _program(tmp_path / "python3.13", 'case "$2" in *version_info*) echo 3.13.0 ;; *) exit 1 ;; esac')
-    assert "python3.13 (3.13.0) has neither pip" in _set_up(tmp_path).stderr
+    _program(tmp_path / "python3.15", 'case "$2" in *version_info*) echo 3.15.0 ;; *) exit 1 ;; esac')
+    assert "python3.15 (3.15.0) has neither pip" in _set_up(tmp_path).stderr
 
 
 def test_uv_adds_the_locked_version_from_a_mirror_and_leaves_dts_alone(tmp_path: Path) -> None:

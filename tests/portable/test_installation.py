@@ -48,9 +48,9 @@ def installed(locked: list[dict], environment: dict[str, str]) -> dict[str, dict
     return {name: package for name, package in found.items() if package is not project}
 
 
-@pytest.mark.parametrize("minor", [11, 14])
 @pytest.mark.parametrize(("system", "machine"), MACHINES)
-def test_every_dependency_has_a_wheel(locked: list[dict], system: str, machine: str, minor: int) -> None:
+def test_every_dependency_has_a_wheel(locked: list[dict], system: str, machine: str) -> None:
+    minor = int((ROOT / ".python-version").read_text().split(".")[1])
     platforms, python = MACHINES[system, machine], f"cp3{minor}"
     usable = {*tags.cpython_tags((3, minor), [python], platforms), *tags.compatible_tags((3, minor), python, platforms)}
     versions = {"python_version": f"3.{minor}", "python_full_version": f"3.{minor}.9"}
@@ -96,7 +96,7 @@ def test_the_dev_container_has_what_its_commands_need() -> None:
     container = json.loads((ROOT / ".devcontainer/devcontainer.json").read_text())
     dockerfile = (ROOT / ".devcontainer" / container["build"]["dockerfile"]).read_text()
     program, target = container["postCreateCommand"].split()
-    assert {program, "python3-venv", "default-jre-headless", "redis-server", "jq"} <= set(dockerfile.split())
+    assert {program, "/uv", "default-jre-headless", "redis-server", "jq"} <= set(dockerfile.split())
     assert re.search(f"^{target}:", (ROOT / "Makefile").read_text(), re.MULTILINE)
     # A new volume belongs to root.
     volumes = [mount.rpartition("/")[2] for mount in container["mounts"]]

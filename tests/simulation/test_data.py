@@ -48,6 +48,7 @@ COMMANDS: dict[str, tuple[Any, ...]] = {
     "ZCARD": (KEYS,),
     "ZRANGE": (KEYS, RANKS, RANKS, ("WITHSCORES",)),
     "ZRANGEBYSCORE": (KEYS, LIMITS, LIMITS, ("LIMIT",), ("0", "1"), ("1", "2")),
+    "ZREVRANGEBYSCORE": (KEYS, LIMITS, LIMITS, ("LIMIT",), ("0", "1"), ("1", "2")),
     "ZCOUNT": (KEYS, LIMITS, LIMITS),
     "ZPOPMIN": (KEYS, ("1", "2")),
     "ZREMRANGEBYSCORE": (KEYS, LIMITS, LIMITS),
@@ -85,6 +86,14 @@ def test_every_command_answers_a_script_as_in_redis(redis: Redis, simulated: Sim
             continue
         asked = f"{number}: {' '.join(words)}"
         assert (asked, simulated.script(SCRIPT, [], words)) == (asked, redis.eval(SCRIPT, 0, *words))
+
+
+@pytest.mark.parametrize("limit", [[], ["LIMIT", "0", "1"]])
+def test_members_are_found_by_their_prefix_as_in_redis(
+    redis: Redis, simulated: SimulatedRedisServer, limit: list[str]
+) -> None:
+    for words in (["ZADD", "a", "0", "x 1", "0", "x 2", "0", "xy 1"], ["ZRANGEBYLEX", "a", "[x ", "(x!", *limit]):
+        assert simulated.script(SCRIPT, [], words) == redis.eval(SCRIPT, 0, *words)
 
 
 def test_tables_are_written_as_json_like_in_redis(redis: Redis, simulated: SimulatedRedisServer) -> None:

@@ -11,6 +11,6 @@ def test_each_method_of_a_fake_has_the_name_that_dts_calls() -> None:
     pairs = [(real, fake) for real, fake in replaced if inspect.isclass(fake) and fake.__module__ == fakes.__name__]
     assert pairs
     for real, fake in pairs:
-        for name, _ in inspect.getmembers(fake, inspect.isfunction):
+        for name in dict(inspect.getmembers(fake, inspect.isfunction)).keys() - {"__annotate__", "__annotate_func__"}:
             # An old name still leads to the method, but that has another name.
             assert getattr(real, name).__name__ == name

@@ -79,7 +79,7 @@ class AgentProcess:
 
         until(said, WITHIN)
 
-    def ready(self) -> "AgentProcess":
+    def ready(self) -> AgentProcess:
         self.says(" ready: ")
         return self
 

@@ -68,7 +68,7 @@ class KeeperHarness:
     def promise(self, until: float) -> None:
         self.promised = until
 
-    def after(self, seconds: float) -> "KeeperHarness":
+    def after(self, seconds: float) -> KeeperHarness:
         self.clock.now += seconds
         self.keeper.step()
         return self

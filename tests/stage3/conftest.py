@@ -37,7 +37,7 @@ class HeartbeatBus:
         self.newest: dict[str, Heartbeat] = {}
         self.echoes = True
 
-    def beats(self) -> "HeartbeatBus":
+    def beats(self) -> HeartbeatBus:
         return self
 
     def beat(self, beat: Heartbeat) -> None:

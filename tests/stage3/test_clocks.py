@@ -21,6 +21,7 @@ from pathlib import Path
 
 true_time, ahead = time.time, Path(__file__).with_name("ahead")
 time.time = lambda: true_time() + float(ahead.read_text())
+time.time_ns = lambda: int(time.time() * 1e9)
 """
 HOUR = 3600
 

@@ -49,7 +49,7 @@ class ClusterApis:
                 there.request(method, path, None if body is None else json.dumps(body), headers)
                 answer = there.getresponse()
                 return RecordedResponse(answer.status, json.loads(answer.read() or b"{}"), dict(answer.headers))
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return RecordedResponse(0)
 
     def submit(self, content: str = "true", **more: Any) -> RecordedResponse:

@@ -80,7 +80,7 @@ class Roles:
         self.stop(name)
         self.start(name, **how)
 
-    def dts(self, *words: str, source: Path | None = None) -> "subprocess.CompletedProcess[str]":
+    def dts(self, *words: str, source: Path | None = None) -> subprocess.CompletedProcess[str]:
         """Run a command of this release, or that in `source`, with the same settings. It works on the store itself."""
         home = {"DTS_HOME": str(self._directory / "client")}
         home |= {"PYTHONPATH": str(source)} if source else {}
@@ -111,7 +111,7 @@ class Roles:
                 there.request(method, path, text, headers)
                 answer = there.getresponse()
                 return answer.status, json.loads(answer.read() or b"{}")
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 return 0, {}
 
     def ended_well(self, task_id: str) -> bool:

@@ -32,7 +32,7 @@ class Clients:
         self._over = threading.Event()
         self._threads = [threading.Thread(target=self._submit, args=(number,)) for number in range(2)]
 
-    def __enter__(self) -> "Clients":
+    def __enter__(self) -> Clients:
         for thread in self._threads:
             thread.start()
         return self

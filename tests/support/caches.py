@@ -41,7 +41,7 @@ def cache_lua_scripts() -> None:
     if not (runtime_of := getattr(ScriptingCommandsMixin, "_get_server_runtime", None)):
         return
 
-    def caching_runtime_of(socket: Any, server: Any) -> "_CachingLua":
+    def caching_runtime_of(socket: Any, server: Any) -> _CachingLua:
         if not hasattr(server, "caching_lua"):
             server.caching_lua = _CachingLua(runtime_of(socket, server))
         return server.caching_lua

@@ -47,7 +47,7 @@ redis.call('SET', '{KEY}', ARGV[2])
 class StoreClock(MovableClock):
     """The time of one test's store and services. Any thread may read it."""
 
-    current: "StoreClock | None" = None
+    current: StoreClock | None = None
     """The clock of the test that is running."""
 
     def __init__(self) -> None:

@@ -9,7 +9,7 @@ from common.domain.term import Term
 
 
 class FakeCandidacy:
-    def __init__(self, registry: "FakeRegistry", candidate: str, lead: Callable[[Term], None]) -> None:
+    def __init__(self, registry: FakeRegistry, candidate: str, lead: Callable[[Term], None]) -> None:
         self.registry, self.candidate, self.lead = registry, candidate, lead
         self.term: Term | None = None
         self.closed = threading.Event()
@@ -34,7 +34,7 @@ class FakeCandidacy:
 
 
 class FakeWatch:
-    def __init__(self, registry: "FakeRegistry", changed: Callable[[Mapping[str, Info]], None]) -> None:
+    def __init__(self, registry: FakeRegistry, changed: Callable[[Mapping[str, Info]], None]) -> None:
         self.registry, self.changed = registry, changed
         registry.watches.append(self)
         changed(dict(registry.present))

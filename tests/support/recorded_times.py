@@ -30,7 +30,7 @@ class Times(NamedTuple):
     processor: float = 0.0
     cases: int = 0
 
-    def plus(self, other: "Times") -> "Times":
+    def plus(self, other: Times) -> Times:
         return Times(self.wall + other.wall, self.processor + other.processor, self.cases + other.cases)
 
 

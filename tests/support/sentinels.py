@@ -146,11 +146,11 @@ class SentinelGroup:
             return sum(one.get("state") == "online" for name, one in found.items() if name.startswith("slave"))
 
     @staticmethod
-    def _named(sentinel: Sentinel) -> "_Named | None":
+    def _named(sentinel: Sentinel) -> _Named | None:
         try:
             with contextlib.closing(sentinel.client()) as client:
                 reply = client.execute_command("SENTINEL MASTER", SERVICE)  # type: ignore[no-untyped-call]
-        except (exceptions.RedisError, OSError):
+        except exceptions.RedisError, OSError:
             return None
         return _Named(int(reply["port"]), int(reply["num-other-sentinels"]), int(reply["num-slaves"]))
 

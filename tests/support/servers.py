@@ -154,6 +154,6 @@ class RedisProcess(SharedDatabase):
         self._guard.stdin.close()
 
 
-def kill_when_we_die(pid: int) -> "subprocess.Popen[bytes]":
+def kill_when_we_die(pid: int) -> subprocess.Popen[bytes]:
     """Kill a process when this one ends, even by SIGKILL: its pipe is closed then."""
     return subprocess.Popen(["sh", "-c", f"read _; kill -9 {pid}"], stdin=subprocess.PIPE, start_new_session=True)

@@ -43,18 +43,21 @@ def forwarding(listener: socket.socket, port: int, context: ssl.SSLContext | Non
     try:
         yield server.sockets[0].getsockname()[1]
     finally:
+        asyncio.run_coroutine_threadsafe(_end_all(server), loop).result()
         loop.call_soon_threadsafe(loop.stop)
         thread.join()
-        server.close()
-        loop.run_until_complete(_end_all())
         loop.close()
 
 
-async def _end_all() -> None:
-    left = asyncio.all_tasks() - {asyncio.current_task()}
-    for task in left:
-        task.cancel()
-    await asyncio.gather(*left, return_exceptions=True)
+async def _end_all(server: asyncio.Server) -> None:
+    server.close()
+    server.abort_clients()
+    # A connection that was being accepted starts its task meanwhile.
+    while left := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in left:
+            task.cancel()
+        await asyncio.gather(*left, return_exceptions=True)
+        await asyncio.sleep(0)  # noqa: TID251 - it only lets the callbacks of the loop run
 
 
 async def _lead(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -60,7 +60,7 @@ UNDONE = [
     "load superseded",
     f"pay {MONDAY} failed",
     "pay 2026-06-04 paused",
-    f"timed {MONDAY}T02:00:00.000Z failed",
+    f"timed {MONDAY} failed",
 ]
 
 
@@ -111,11 +111,10 @@ def test_the_nights_of_a_workflow_with_a_dated_step_keep_their_state(
     migrate(new.store)
     new.redis.delete(new.keys.restore_hold)
 
-    assert {work["jobId"]: work["workId"] for work in new.open()} == {
-        name: before[name]["workId"] for name in ("failed", "older")
-    }
+    assert sorted(new.owed()) == [f"failed {today}", f"older {today - timedelta(1)}"]
     for name in ("failed", "older"):
-        new.finish(f"{new.run(name)}.wages")
+        new.run(name)
+        new.finish_all()
     assert [work["jobId"] for work in new.open()] == ["older"]
     # Release 0.21.1 has not recorded the day of a manual run, or of closed work.
     known = ["failed", "older", "done"] if release == "6a3e963b" else before
@@ -134,18 +133,21 @@ def test_work_keeps_its_state(own_redis: OwnRedis, tmp_path: Path, release: str)
     dts("restore", backup, "--redis-url", restored.url)
     dts("server", "resume", "--redis-url", restored.url)
 
-    for server in (upgraded, restored):
+    # The old system may have repaired the days since the backup.
+    doubted = [f"{work.rpartition(' ')[0]} unknown" if "2026" in work else work for work in UNDONE]
+    for server, undone in ((upgraded, UNDONE), (restored, doubted)):
         new = Nights(server.client())
         migrate(new.store)
         for run, state in before.items():
-            kept = {name: state[name] for name in ("workId", "open", "doneBy", "closed")}
+            kept = {name: state[name] for name in ("open", "doneBy", "closed")}
             assert kept.items() <= new.state(run).items(), run
-        assert new.undone() == UNDONE
+        assert new.undone() == undone
         rules = OpenWorkStore(new.store).rules(["pay", "timed", "export", "sync", "constant", "load"])
         assert [rule["repair"] for rule in rules] == ["all"] * 3 + ["last"] * 3
 
         for job_id in ("pay", "export"):
-            new.finish(new.run(job_id, day=MONDAY))
+            start = new.run if server is upgraded else new.again
+            new.finish(start(job_id, day=MONDAY))
         new.finish(new.run("constant"))
         new.finish(new.run("load", batch=f"batch of {MONDAY}"))
-        assert new.undone() == UNDONE[-2:]
+        assert new.undone() == undone[-2:]

@@ -13,7 +13,7 @@ from contextlib import suppress
 from datetime import date, timedelta
 from functools import cache
 from pathlib import PurePath
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 from pydantic.alias_generators import to_camel
@@ -27,8 +27,6 @@ from common.text.durations import DURATION, parse_duration
 from common.text.syntax.json_reader import load_json, parse_with_unique_keys
 from common.text.syntax.values import UnquotedScalar, to_plain
 
-T = TypeVar("T")
-M = TypeVar("M", bound=BaseModel)
 Schema = Mapping[str, Any]
 
 EXTENSION = "x-"
@@ -42,7 +40,7 @@ _ID_FIELDS = frozenset({"name", "taskId", "requestId", "workflowId"})
 _LIST_OF_TEXTS: Schema = {"type": "array", "items": {"type": "string"}, "maxItems": 10_000}
 
 
-def parse_json(model: type[M], text: bytes | str) -> M:
+def parse_json[M: BaseModel](model: type[M], text: bytes | str) -> M:
     """Read untrusted JSON in UTF-8. Raises BadSyntax and ValidationError."""
     try:
         instance = model.model_validate_json(text, by_name=False, by_alias=True)
@@ -59,12 +57,12 @@ def parse_json(model: type[M], text: bytes | str) -> M:
     return instance
 
 
-def validate_json(model: type[M], values: Any) -> M:
+def validate_json[M: BaseModel](model: type[M], values: Any) -> M:
     """Validate values that were parsed from JSON, by the rules for JSON. Raises ValidationError."""
     return model.model_validate_json(to_json(values), by_name=False, by_alias=True)
 
 
-def first_valid(build: Callable[[], T], build_as_meant: Callable[[], T]) -> T:
+def first_valid[T](build: Callable[[], T], build_as_meant: Callable[[], T]) -> T:
     """Return the result of `build` or, if that is invalid, the result of `build_as_meant`. Raises ValidationError.
 
     `build` uses the values as they were written, and `build_as_meant` coerces them first.
@@ -77,7 +75,7 @@ def first_valid(build: Callable[[], T], build_as_meant: Callable[[], T]) -> T:
         return build_as_meant()
     except ValidationError:
         raise
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         # It could not be read at all, and the first error says why.
         raise first_error from None
 

@@ -4,7 +4,7 @@ A step is a task in a workflow. A Phrase is a message with an id like "document.
 """
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails, to_json
@@ -23,8 +23,6 @@ from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.values import TOO_DEEP, BadSyntax, DuplicateKey, line_of
 from dts_client.field_names import step_switch
 
-T = TypeVar("T")
-M = TypeVar("M", bound=BaseModel)
 _TYPE_NAMES = frozenset({"str", "list[str]", "bool", "list[any]", "list[constrained-str]"})
 """Parts of a location that name a type, not a field."""
 _WORKFLOW_LEVEL_FIELDS = ["tasks", "notify", "lateAfter", "files"]
@@ -57,7 +55,7 @@ class DocumentReader:
         self._parts = parts
         self._largest = largest
 
-    def parse(self, model: type[M], raw: bytes | str) -> M:
+    def parse[M: BaseModel](self, model: type[M], raw: bytes | str) -> M:
         """Read untrusted JSON. Raises the refusal."""
         if len(raw) > self._largest:
             raise self._refusal(f"it is {len(raw):,} bytes long; at most {self._largest:,} are allowed")
@@ -71,7 +69,7 @@ class DocumentReader:
             raise self._refusal(f"not JSON: {error}") from None
         return self.checked(model, lambda: parse_json(model, text))
 
-    def of(self, model: type[M], values: Mapping[str, Any]) -> M:
+    def of[M: BaseModel](self, model: type[M], values: Mapping[str, Any]) -> M:
         """Read an object that was parsed before. Raises the refusal, with lines if the object is from a YAML file."""
         try:
             return model.model_validate(coerce(values, model), by_name=False, by_alias=True)
@@ -80,7 +78,7 @@ class DocumentReader:
         except RecursionError:
             raise self._refusal(TOO_DEEP) from None
 
-    def checked(
+    def checked[T](
         self, model: type[BaseModel], build: Callable[[], T], build_as_meant: Callable[[], T] | None = None
     ) -> T:
         """Return what `build` returns. Raises the refusal instead of pydantic's errors.

@@ -32,7 +32,7 @@ def _to_utc(text: str) -> str:
         if moment.tzinfo is None:
             raise ValueError("no zone")
         return from_datetime(moment)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ValueError(
             phrase("field.time", "must be a time with its zone, like 2026-11-07T03:00:00Z or 2026-11-07T03:00+01:00")
         ) from None
@@ -60,12 +60,12 @@ def text_encoding(name: str) -> str:
     if not name:
         return ""
     try:
-        standard_name = codecs.lookup(name).name
+        standard_name = codecs.lookup(name.encode("ascii").decode()).name
         # Output is decoded in parts. This raises LookupError for a codec that can't do that.
         codecs.getincrementaldecoder(standard_name)
         # This also refuses codecs that convert bytes to bytes, like hex.
         b"a".decode(standard_name, "replace")
-    except (LookupError, UnicodeError, ValueError):
+    except LookupError, UnicodeError, ValueError:
         raise ValueError(
             phrase(
                 "field.encoding", "{} is not a character encoding; use one like gbk, latin-1 or utf-16", repr(name[:50])

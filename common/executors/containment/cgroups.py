@@ -94,7 +94,7 @@ def is_killed_together(proc: Path = Path("/proc")) -> bool:
             for hierarchy in hierarchies(proc)
             if not hierarchy.controllers
         )
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return False
 
 

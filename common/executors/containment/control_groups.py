@@ -130,7 +130,7 @@ class ControlGroups:
         self.default_limits = self._limit_enforcer.enforceable_limits(self._limits)
         self._find_launcher()
 
-    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ControlGroup":
+    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> ControlGroup:
         """Return an empty cgroup with these limits for a new attempt. `mark` identifies its processes."""
         effective_limits = self.default_limits
         if limits:

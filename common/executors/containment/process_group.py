@@ -63,7 +63,7 @@ class ProcessGroup(Protocol):
         """How the processes are tracked, for the task's history."""
         ...
 
-    def start(self, spawn: Callable[[], P]) -> P:
+    def start[P: Spawned](self, spawn: Callable[[], P]) -> P:
         """Start the main process with `spawn`, and track it and all processes that it starts.
 
         Raises what `spawn` raises.

@@ -56,7 +56,7 @@ class ProcessTrees:
         elif is_hidden(self.reaper):
             log.warning("/proc hides processes (hidepid), so the end of some tasks can't be proved: %s", HIDEPID_ADVICE)
 
-    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> "ProcessTree":
+    def create_group(self, mark: Mapping[str, str], limits: TaskLimits = NO_LIMITS) -> ProcessTree:
         if limits:
             raise LimitNotEnforceable("this agent has no control groups, which limits for tasks need")
         tree = ProcessTree(self, mark)

@@ -37,7 +37,7 @@ def kill_recorded_groups(directory: Path) -> None:
     """Kill all processes in the groups that a dead boot recorded in its directory, and remove the groups."""
     try:
         bases = [Path(line) for line in (directory / CGROUP_LIST_FILE).read_text().splitlines()]
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return
     # Tasks can write to this file too, so ignore groups without this boot's name.
     kill_groups(base for base in bases if base.name == f"{BOOT_CGROUP_PREFIX}{directory.name}")

@@ -73,7 +73,7 @@ def _compile(file: Path) -> None:
     with tempfile.TemporaryDirectory(dir=file.parent) as directory:
         made = Path(directory, file.name)
         done = subprocess.run(
-            [compiler, "-O2", "-shared", "-fPIC", "-o", made, SOURCE],
+            [compiler, "-std=gnu23", "-O2", "-shared", "-fPIC", "-o", made, SOURCE],
             capture_output=True,
             text=True,
             timeout=_COMPILE_TIMEOUT,

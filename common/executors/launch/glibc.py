@@ -19,7 +19,7 @@ def version() -> str:
     """Return the name and version of the C library, like `glibc 2.39`."""
     try:
         return os.confstr("CS_GNU_LIBC_VERSION") or "the C library"
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return "the C library"
 
 

@@ -43,7 +43,7 @@ class _OpenFile:
             return parse_value(read_written(self.path, uid, READ_BYTES, lock=lock))
         except BlockingIOError:
             return ""
-        except (NotOwnFile, IsADirectoryError, PermissionError):
+        except NotOwnFile, IsADirectoryError, PermissionError:
             raise BadProgress("not-a-file") from None
         except OSError:
             return None

@@ -3,12 +3,9 @@
 import threading
 import time
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
-
-W = TypeVar("W")
 
 
-class WorkerPool(Generic[W]):
+class WorkerPool[W]:
     """Has at most `most` workers, unless more are busy at once. Thread-safe.
 
     Workers with equal keys can replace each other. `end` ends idle workers, and blocks until they are gone.

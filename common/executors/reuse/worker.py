@@ -78,7 +78,7 @@ class Worker:
                 number = theirs.fileno()
                 given = replace(command, argv=[*command.argv, str(number)], descriptors=(*command.descriptors, number))
                 self._reading, self._process = start_in_group(given, process_group, start)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self._control.close()
             raise
         self._control.setblocking(False)

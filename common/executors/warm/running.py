@@ -55,7 +55,11 @@ def run_script(path: str) -> NoReturn:
 def _script(path: str) -> tuple[int, bool]:
     """Return the exit code, and whether KeyboardInterrupt ended the script."""
     main = types.ModuleType("__main__")
-    variables: dict[str, Any] = {"__file__": path, "__cached__": None, "__builtins__": builtins, "__annotations__": {}}
+    variables: dict[str, Any] = {"__file__": path, "__builtins__": builtins}
+    if sys.version_info < (3, 14):
+        variables["__annotations__"] = {}
+    if sys.version_info < (3, 15):
+        variables["__cached__"] = None
     main.__dict__.update(variables, __loader__=SourceFileLoader("__main__", path))
     sys.modules["__main__"] = main
     try:

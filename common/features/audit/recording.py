@@ -4,7 +4,7 @@ import logging
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeVar
+from typing import Any
 
 from redis.exceptions import RedisError
 
@@ -17,8 +17,6 @@ from common.features.audit.store import AuditOperations, encode_entries
 from common.process.logs import request
 from common.store.script_entries import ScriptEntries, offered_entries
 from common.text.timestamps import from_seconds
-
-T = TypeVar("T")
 
 audit_log = logging.getLogger("dts.audit")
 
@@ -66,7 +64,7 @@ class AuditRecorder:
         self._lock = threading.Lock()
         self._late: list[AuditEntry] = []
 
-    def record_change(
+    def record_change[T](
         self,
         change: Callable[[], T],
         *,

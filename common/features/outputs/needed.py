@@ -79,7 +79,7 @@ class NeededResults:
                     pipe.hexists(self._keys.task(task_id), "http")
                 answers = pipe.execute()
             values = self._values(dict(zip(task_ids, answers[1::3], strict=True)))
-            found = map(partial(self._result, workflow_id, wanted), task_ids, answers[::3], values)
+            found = map(partial(self._result, workflow_id, wanted), task_ids, answers[::3], values, strict=False)
             for result, has_http in zip(found, answers[2::3], strict=True):
                 results.append(replace(result, is_http_call=True) if has_http else result)
         return results

@@ -242,7 +242,7 @@ def _traits_in_hash(answer: Any) -> FilterFields | None:
     status, type_, name, agent, tags, job = (value or "" for value in answer)
     try:
         return FilterFields(status, type_, name, agent, dict(json.loads(tags)) if tags else {}, job)
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return FilterFields(status, type_, name, agent, {}, job)
 
 

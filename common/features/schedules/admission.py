@@ -11,7 +11,7 @@ from common.features.admission.work import Way, Work
 from common.features.schedules import stage5
 from common.features.schedules.merging import merged
 from common.features.schedules.mistakes import mistakes_of_schedule
-from common.features.schedules.runs import PendingRun, build_run
+from common.features.schedules.runs import SCHEDULED_AT, PendingRun, build_run
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import DueSchedule
 from common.features.stage5.teams.store import read_project_of
@@ -59,8 +59,18 @@ def scheduled_run(
         run = stage5.JOBS.target(store).scheduled_run(schedule, due.schedule_id, turn, trust)
     else:
         run = build_run(schedule, due.schedule_id, turn).with_trust(trust)
+    if schedule.jobs or _may_read_time(schedule):
+        run = stage5.WITH_PIECE.target(store, schedule, due.schedule_id, turn, run)
     run = run.in_project(project or read_project_of(store.redis, store.keys, due.schedule_id))
     try:
         return admit_run(store, run, way)
     except (InvalidTask, InvalidWorkflow) as error:
         raise InvalidSchedule(*error.args) from None
+
+
+def _may_read_time(schedule: Schedule) -> bool:
+    """Return whether each time of a schedule may be work of its own. Otherwise only its last run counts."""
+    workflow = schedule.workflow
+    tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
+    has_files = schedule.files or (workflow and workflow.files) or any(task.files for task in tasks)
+    return bool(has_files) or any(SCHEDULED_AT in f"{task.content}{task.args}{task.http}" for task in tasks)

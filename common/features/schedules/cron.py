@@ -76,7 +76,7 @@ class Cron:
         return str(self._days.explain())
 
     @cached_property
-    def daily(self) -> "Cron":
+    def daily(self) -> Cron:
         """The expression with the same times on every day."""
         return Cron(self._time_fields, self._zone)
 

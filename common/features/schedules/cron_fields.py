@@ -172,7 +172,7 @@ def _refuse_long_interval(words: list[str]) -> None:
 def _refuse_random_values(words: list[str]) -> None:
     if not any(map(_RANDOM.fullmatch, words)):
         return
-    fixed, widths = zip(*map(_earliest, FIELDS, words), strict=True)
+    fixed, widths = zip(*map(_earliest, FIELDS, words, strict=False), strict=True)
     normalize_fields(list(fixed))
     english = "cron has no 'H' or '~': write `cron: '{}'`, and `jitter: {}` to spread schedules over that many seconds"
     raise ValueError(phrase("cron.random", english, " ".join(fixed), 60 * widths[0]))

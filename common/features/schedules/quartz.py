@@ -52,7 +52,7 @@ def five_fields(five: list[str], sunday: int) -> str:
         # Tools disagree about whether a day must match both fields.
         return ""
     try:
-        converted = [*map(_forwards, FIELDS, words[:4]), _named_days(words[4], sunday)]
+        converted = [*map(_forwards, FIELDS, words[:4], strict=False), _named_days(words[4], sunday)]
         normalize_fields(converted)
     except ValueError:
         return ""

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
-from typing import Any, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol
 
 from redis import Redis
 
@@ -20,7 +20,6 @@ from common.process.plugins import Hook
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 
-T = TypeVar("T", bound=Timetable)
 CalendarLookup = Callable[[str], WorkingDays]
 """Returns the calendar with a name. Raises InvalidSchedule if it is missing or damaged, and Unavailable."""
 
@@ -32,7 +31,7 @@ class Jobs(Protocol):
         """Call it before the schedule is stored. Raises InvalidSchedule if it does not fit its jobs."""
 
     def schedule_warnings(self, schedule_id: str, schedule: Schedule) -> list[str]:
-        """Call it before the schedule is stored. Returns a warning for each day that it would lose or do twice."""
+        """Call it before the schedule is stored. Returns a warning for each day that it leaves without a run."""
 
     def schedule_mistakes(self, schedule: Schedule) -> list[Mistake]:
         """Return the mistakes that only the definitions of its jobs reveal."""
@@ -51,6 +50,10 @@ class CalendarOperations(Protocol):
 
 
 JOBS = Hook[Callable[[TaskStore], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")
+WITH_PIECE = Hook[Callable[[TaskStore, Schedule, str, PendingRun, Any], Any]](
+    "stage5_ops.automation.open_work.starts:with_scheduled_piece"
+)
+"""Returns the task or workflow for one time of a schedule with its piece of work, like the day that it pays."""
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]](
     "stage5_ops.automation.calendars.working_days:read_calendar"
 )
@@ -58,9 +61,10 @@ BACKFILL_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRu
     "stage5_ops.automation.reruns.backfills:backfill_warnings"
 )
 """Given all times of a period and the missing ones, says which stay undone and which were done by other runs."""
-RUN_NOW_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, PendingRun], list[str]]](
-    "stage5_ops.automation.reruns.backfills:run_now_warnings"
+CHECK_RUN_NOW = Hook[Callable[[TaskStore, StoredSchedule, PendingRun], None]](
+    "stage5_ops.automation.reruns.backfills:check_run_now"
 )
+"""Raises AlreadyDone if the schedule would only skip this run."""
 DECIDE_WITH_PAUSES = Hook[Callable[[Schedule, str, ScheduleState, float], Decision]](
     "stage5_ops.automation.pauses.decision:decide_with_pauses"
 )
@@ -83,6 +87,6 @@ def stored_calendars(redis: Redis, keys: Keys) -> CalendarLookup:
     return cache(lambda name: _READ_CALENDAR.target(redis, keys, name))
 
 
-def with_calendar(store: TaskStore, timetable: T) -> T:
+def with_calendar[T: Timetable](store: TaskStore, timetable: T) -> T:
     """Return the timetable with its calendar loaded, if it has one. Raises InvalidSchedule and Unavailable."""
     return timetable.loaded(stored_calendars(store.redis, store.keys)) if timetable.calendar else timetable

@@ -305,7 +305,7 @@ def with_zone(text: str, timezone: str, *, end: bool = False) -> str:
         if is_skipped:
             return format_time(zone.steady(second // 60 * 60))
         return format_time(second if end else first)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return text
 
 
@@ -313,7 +313,7 @@ def zone_name(name: str) -> str:
     """Return the name as the time zone database spells it: Europe/Berlin for europe/berlin. Raises ValueError."""
     try:
         return ZoneInfo(name).key
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         wanted = name.strip().lower().replace(" ", "_")[:64]
     names = _zones_by_lower_case()
     if wanted in names:

@@ -35,13 +35,13 @@ class WorkingDays(Hashable, Protocol):
     def first_day(self, day: date, workday: int | None) -> date | None:
         """Return the first day with runs from `day` on; None if there is none until LAST_DAY."""
 
-    def moved_times(self, timing: "Timing", after: int) -> Iterator[int]:
+    def moved_times(self, timing: Timing, after: int) -> Iterator[int]:
         """Yield the times after `after` of a schedule that moves the runs of days off."""
 
-    def skipped_days(self, timing: "Timing", after: int, last: int | None) -> list[dict[str, str]]:
+    def skipped_days(self, timing: Timing, after: int, last: int | None) -> list[dict[str, str]]:
         """Return the first days between these times on which it prevents runs, each with the reason."""
 
-    def warnings(self, timing: "Timing", now: int, following: Sequence[int]) -> list[str]:
+    def warnings(self, timing: Timing, now: int, following: Sequence[int]) -> list[str]:
         """Return what may surprise the owner of a schedule with these `following` times."""
 
 

@@ -18,11 +18,11 @@ class AttemptPaths:
     artifacts: str = ""
     """$TASK_ARTIFACTS, if no sandbox may see it: the agent moves there what a call leaves in its worker."""
 
-    def reading(self, *paths: str) -> "AttemptPaths":
+    def reading(self, *paths: str) -> AttemptPaths:
         """Return it with more paths to read."""
         return replace(self, readable=(*self.readable, *paths))
 
-    def writing(self, *paths: str) -> "AttemptPaths":
+    def writing(self, *paths: str) -> AttemptPaths:
         """Return it with more directories to write to."""
         return replace(self, writable=(*self.writable, *paths))
 

@@ -37,7 +37,7 @@ class Family:
         return {**ancestors, "submitted": submitted or None}
 
     @classmethod
-    def from_document(cls, task: Mapping[str, Any]) -> "Family":
+    def from_document(cls, task: Mapping[str, Any]) -> Family:
         """Read a task's document."""
         parent, first = task.get("submittedBy") or "", task.get("firstAncestor") or ""
         if submitted := task.get("submitted"):

@@ -7,11 +7,10 @@ Such a task has the type SHELL and an empty `content`. Servers never put values 
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping
-from typing import Annotated, Any, Literal, Required, cast
+from typing import Annotated, Any, Literal, Required, TypedDict, cast
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, with_config
-from typing_extensions import TypedDict
 
 from common.domain.parsing.validation import BadField, checking
 from common.features.stage5.jobs.parameter_names import variable_of
@@ -172,7 +171,7 @@ def _without_empty_parts(given: HttpCall) -> HttpCall:
 def _as_json(call: Mapping[str, Any]) -> bytes:
     try:
         data = json.dumps(call, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         raise ValueError(phrase("http.not-json", "must contain only JSON values and valid Unicode")) from None
     if len(data) > MAX_CALL:
         english = "has {} bytes; at most {} are allowed. Pass large values as parameters"

@@ -21,7 +21,7 @@ def decode_waits(text: str | None) -> Sequence[ManualWait]:
     """Read the field `manualWaits`. A damaged one counts as empty."""
     try:
         return tuple(ManualWait(since=wait["since"], until=wait["until"]) for wait in json.loads(text or "[]"))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return ()
 
 

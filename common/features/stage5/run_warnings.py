@@ -5,13 +5,12 @@ They are in the field `warnings` of a task's or workflow's hash, one JSON object
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from typing import Any, cast
+from typing import Any
 
 from common.domain.needed import MASKED_ANSWER
 from common.domain.task_limits import MOST_WARNINGS
-from common.features.stage5.jobs.repeat import Repeat, repeat_text
 from common.features.stage5.teams.projects import without_project_prefix
 from common.text.decoding import UNSAFE
 from common.text.formatting import json_object
@@ -34,6 +33,7 @@ WAIVED = "waived"
 OTHER_DAY = "other-day"
 DURING_PAUSE = "during-pause"
 REPEATS = "repeats"
+"""Only stored runs have this kind. Its records have a `message`."""
 AT_START = (NOT_SCHEDULED, OTHER_DAY)
 """The kinds that a run gets when it is started or retried, so that there is still time to cancel it."""
 _OF_OLDER_RUNS = ("nothing-begun", "rollback-skipped", "unclear-rollback", "rolled-back")
@@ -46,18 +46,6 @@ Warnings = tuple[RunWarning, ...]
 def encode_warnings(records: Iterable[Mapping[str, Any]]) -> str:
     """Return the text of the field. A record has a `kind`, and a `message` or the values for one."""
     return "".join(f"{json.dumps(record)}\n" for record in records)
-
-
-def encode_repeats(repeats: Sequence[Repeat]) -> str:
-    """Return the lines for the work that a run repeats."""
-    first = repeats[:MOST_WARNINGS]
-    return encode_warnings({"kind": REPEATS, "repeat": repeat, "message": repeat_text(repeat)} for repeat in first)
-
-
-def repeat_messages(workflow: Mapping[str, Any]) -> list[str]:
-    """Return what the starter of a workflow is told about the work that it repeats, given its JSON."""
-    notes = [*workflow.get("warnings", ()), *workflow.get("repeats", ())]
-    return [note["message"] for note in notes if note["kind"] == REPEATS]
 
 
 def decode_warnings(text: str | None) -> Warnings:
@@ -180,7 +168,7 @@ def _message(record: Mapping[str, Any]) -> str:
         return f"{record['step']}: {record.get('message', 'a retry did not repeat the steps that it had undone')}"
     if record["kind"] in (ALLOWED_FAILURE, SUBTASK_FAILED, WAIVED):
         return _about_failure(record)
-    if record["kind"] in (STALE_VALUE, NEWER_RUN, RESTORED, OLDER_REVISION, REPEATS):
+    if record["kind"] in (STALE_VALUE, NEWER_RUN, RESTORED, OLDER_REVISION):
         return _about_old_work(record)
     if record["kind"] in (*AT_START, TWO_RATES, DURING_PAUSE):
         return _about_start(record)
@@ -236,8 +224,8 @@ def _about_failure(record: Mapping[str, Any]) -> str:
 
 
 def _about_old_work(record: Mapping[str, Any]) -> str:
-    if record["kind"] in (RESTORED, REPEATS):
-        return restored() if record["kind"] == RESTORED else repeat_text(cast(Repeat, record["repeat"]))
+    if record["kind"] == RESTORED:
+        return restored()
     if record["kind"] == OLDER_REVISION:
         english = "{} kept an older revision of a job that changed while the run waited; a new run gets the newest"
         return phrase("run-warning.older-revision", english, ", ".join(record["steps"]))

@@ -87,7 +87,7 @@ def _requirement(text: object) -> str:
     if isinstance(text, str) and text.isprintable():
         try:
             requirement = Requirement(text)
-        except (InvalidRequirement, RecursionError):
+        except InvalidRequirement, RecursionError:
             pass
         else:
             requirement.name = canonicalize_name(requirement.name)

@@ -83,7 +83,7 @@ class Trust:
     schedule: str = ""
     """Only for the new run of a schedule: identifies that schedule with its present definition."""
 
-    def also_by(self, authors: Iterable[str]) -> "Trust":
+    def also_by(self, authors: Iterable[str]) -> Trust:
         """Return it with more authors. Only those with a token or login count: others can't approve anyway."""
         authenticated = {author for author in authors if "/" in author}
         return replace(self, written_by=sorted({*self.written_by, *authenticated}))
@@ -121,7 +121,7 @@ class Trust:
         return fields
 
     @classmethod
-    def of(cls, fields: Mapping[str, str]) -> "Trust":
+    def of(cls, fields: Mapping[str, str]) -> Trust:
         """Read the hash of a task. A task that an earlier release stored is not trusted."""
         trusted = fields.get("trusted") == "1"
         if not any(map(fields.get, _RARE_FIELDS)):

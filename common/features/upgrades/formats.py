@@ -9,7 +9,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
 
-FORMAT = 8
+FORMAT = 9
 """The format that this release reads and writes."""
 UNNUMBERED = 2
 """The format of a store that has data, but no number. Format 1 is a part of it."""

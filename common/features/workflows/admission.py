@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.status import Answer
@@ -24,10 +24,7 @@ if TYPE_CHECKING:
     from common.store.tasks import TaskStore
 
 
-Run = TypeVar("Run", bound=Submission | Workflow)
-
-
-def admit_run(store: "TaskStore", run: Run, way: Way = Way.SUBMIT) -> Run:
+def admit_run[Run: Submission | Workflow](store: TaskStore, run: Run, way: Way = Way.SUBMIT) -> Run:
     """Call `admit` for a workflow or a task, and return it as it must be stored."""
     if not isinstance(run, Workflow):
         admit(store, run, way)
@@ -41,7 +38,7 @@ def admit_run(store: "TaskStore", run: Run, way: Way = Way.SUBMIT) -> Run:
 
 
 def refuse_workflow_mistakes(
-    store: "TaskStore", workflow_id: str, workflow: Workflow, around: Collection[When] = ()
+    store: TaskStore, workflow_id: str, workflow: Workflow, around: Collection[When] = ()
 ) -> None:
     """Raise InvalidWorkflow if a new workflow has a mistake. `around` is as for `mistakes_of_task`."""
     mistakes = refused(mistakes_of_workflow(workflow, around))
@@ -50,11 +47,11 @@ def refuse_workflow_mistakes(
         refuse(mistakes, InvalidWorkflow)
 
 
-def _is_stored(store: "TaskStore", workflow_id: str) -> bool:
+def _is_stored(store: TaskStore, workflow_id: str) -> bool:
     return bool(store.workflows([workflow_id])[0])
 
 
-def with_project(store: "TaskStore", workflow: Workflow) -> Workflow:
+def with_project(store: TaskStore, workflow: Workflow) -> Workflow:
     """Give a project to a new workflow that names none: the caller's, or for the whole server that of its jobs."""
     if workflow.project:
         return workflow
@@ -63,7 +60,7 @@ def with_project(store: "TaskStore", workflow: Workflow) -> Workflow:
     return workflow.in_project(callers_project())
 
 
-def store_workflow(store: "TaskStore", workflow_id: str, workflow: Workflow, by: str) -> Submitted:
+def store_workflow(store: TaskStore, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
     """Like TaskStore.put_workflow, also for a workflow that names jobs. Raises InvalidWorkflow."""
     workflow = with_project(store, workflow)
     submitted = (stage5.JOBS.target(store) if workflow.jobs else store).put_workflow(workflow_id, workflow, by)

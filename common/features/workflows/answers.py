@@ -48,7 +48,7 @@ class StepDocument(TypedDict, total=False):
     # Only in a fan-out:
     counts: NotRequired[Mapping[str, int]]
     """The tasks of a fan-out by state: failed, running, cancelled, succeeded, waiting, skipped."""
-    tasks: list["StepDocument"]
+    tasks: list[StepDocument]
     """One page of the fan-out's tasks, ordered by state as in `counts`."""
     page: NotRequired[int]
     pages: NotRequired[int]
@@ -74,8 +74,6 @@ class WorkflowDocument(TypedDict, total=False):
     """With `lateAfter`: the time from which the workflow is late, unless it has ended."""
     late: Annotated[bool, ApiField(default=False)]
     warnings: list[dict[str, str]]
-    repeats: NotRequired[list[dict[str, str]]]
-    """The work that it does a second time. With `repair: all`, that is in `warnings` instead."""
     waitsForApproval: Annotated[bool, ApiField(default=False)]
     counts: Mapping[str, int]
     parent: NotRequired[str]

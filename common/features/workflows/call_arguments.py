@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from common.domain.task import TaskSpec
 
 
-def check_calls(tasks: Iterable["TaskSpec | None"]) -> None:
+def check_calls(tasks: Iterable[TaskSpec | None]) -> None:
     """Raise InvalidTask if JSON would change an argument of one of these tasks. The models take any Python value."""
     for task in tasks:
         if task and task.type == CALL:

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol
 
-from common.domain.status import Answer
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
 from common.process.plugins import Hook
@@ -35,7 +34,3 @@ class Jobs(Protocol):
 
 ADMISSION = Hook[Callable[["TaskStore"], Admission]]("stage5_ops.automation.admission:Admission")
 JOBS = Hook[Callable[["TaskStore"], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")
-RETRY_WORKFLOW = Hook[Callable[["TaskStore", StoredWorkflow, str, int, bool], Answer]](
-    "stage5_ops.automation.reruns.retries:retry_workflow"
-)
-"""Like `retry_failed` with a bound and `followers`, but the run gets a warning about the work that it repeats."""

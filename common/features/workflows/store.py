@@ -26,7 +26,7 @@ from common.features.stage5.teams.indexes import RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.stage5.trust import ROLLOUT, Trust, callers_trust, trust_of
-from common.features.store_hooks import NOTIFIES
+from common.features.store_hooks import NOTIFIES, renewing_pieces
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.expansion import (
     MACHINE,
@@ -98,8 +98,6 @@ class StoredWorkflow(StoredRun):
     """For a child run below a step with `onEach`: the machine that it is for."""
     had_warnings = mark_field("hadWarnings")
     """Whether one of its tasks has ended with warnings."""
-    step_day = text_field("stepDay")
-    """The date that its steps work on (stage5_ops/automation/jobs/step_days.py), or ''."""
     timezone = text_field("timezone")
     """The time zone in which its steps count `today`, unless their jobs have one."""
     tracked = mark_field("tracked")
@@ -156,7 +154,7 @@ class StoredWorkflow(StoredRun):
         """The bundles that its steps have got since it was submitted, by their names."""
         return {name.removeprefix("files:"): text for name, text in self.fields.items() if name.startswith("files:")}
 
-    def only_steps(self) -> "StoredWorkflow":
+    def only_steps(self) -> StoredWorkflow:
         """Return the workflow without the items of `forEach`.
 
         The steps alone determine the workflow's status, because a step ends after its items, and fails with them.
@@ -214,7 +212,7 @@ class WorkflowOperations(TaskWriter):
         own = encode_job(run) if (run := workflow.job_run) else []
         own += [*trust.workflow_fields(), *project_fields(workflow.project), *start_fields(workflow)]
         left_out = left_out_warnings(self._redis, self.keys, workflow_id, workflow, each)
-        own += warning_fields(own, workflow.start_warnings + left_out)
+        own += warning_fields(own, left_out)
         own += ["lateAfter", str(workflow.late_after)] if workflow.late_after else []
         own += order_fields(workflow.tasks)
         args += [len(own), *own]
@@ -394,7 +392,9 @@ class WorkflowOperations(TaskWriter):
             repair,
             "" if followers else "no followers",
         ]
-        return self._run_retry(task_ids, lambda _: self._scripts.call("retry", actor, keys, args))
+        return self._run_retry(
+            task_ids, renewing_pieces(self, lambda _: self._scripts.call("retry", actor, keys, args))
+        )
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
         """Copy the given tasks from the archive into Redis. Returns False if their ids are in use."""

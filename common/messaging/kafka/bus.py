@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 from zlib import crc32
 
 from common.clock import Clock
@@ -28,8 +28,6 @@ from common.messaging.kafka.replicas import Replicas, read_replicas
 from common.messaging.kafka.traffic import traffic
 from common.transports.kafka.client import KafkaConnections, Topic
 from common.transports.kafka.errors import raise_group_error
-
-T = TypeVar("T")
 
 DISPATCH_TOPIC = "task-dispatch-topic"
 STATUS_TOPIC = "task-status-update-topic"
@@ -191,7 +189,7 @@ class KafkaBus:
         # The store has the tasks themselves, so a message is only a hint, and useless after an hour.
         return inbox_topic(f"{self._prefix}{DISPATCH_TOPIC}.", agent, retention=HOUR)
 
-    def _create_group_queue(self, topic: Topic, codec: Codec[T], group: str) -> Queue[T]:
+    def _create_group_queue[T](self, topic: Topic, codec: Codec[T], group: str) -> Queue[T]:
         """Return a queue whose readers share the topic's partitions as one consumer group."""
         queue = KafkaQueue(
             self._connections,
@@ -203,7 +201,7 @@ class KafkaBus:
         )
         return self._close_later(queue)
 
-    def _close_later(self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
+    def _close_later[T](self, queue: KafkaQueue[T]) -> KafkaQueue[T]:
         """Return the queue, and close it when the bus is closed."""
         self._queues_to_close.append(queue)
         return queue

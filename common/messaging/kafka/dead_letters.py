@@ -195,7 +195,7 @@ def decode_acked_offsets(metadata: str | None) -> set[int]:
         return {
             n for entry in found for n in (range(entry[0], entry[1] + 1) if isinstance(entry, list) else (int(entry),))
         }
-    except (ValueError, TypeError, LookupError):
+    except ValueError, TypeError, LookupError:
         return set()
 
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from kafka import OffsetAndMetadata, TopicPartition
 
@@ -26,7 +26,6 @@ from common.transports.kafka.connection_errors import NoBroker
 from common.transports.kafka.errors import kafka_errors, translate_error
 from common.transports.kafka.internals import Consumer, connection_errors
 
-T = TypeVar("T")
 log = logging.getLogger("dts.queue")
 
 MIN_POLL_TIMEOUT = 0.05
@@ -45,7 +44,7 @@ _Unreadable = tuple[TopicPartition, int, bytes, str]
 
 
 @dataclass(frozen=True, slots=True)
-class Codec(Generic[T]):
+class Codec[T]:
     """Encodes and decodes messages. `decode` raises BadMessage for invalid ones.
 
     Messages with the same `key` keep their order. `headers` describe a message without its body.
@@ -57,7 +56,7 @@ class Codec(Generic[T]):
     headers: Callable[[T], Headers] = lambda _: []
 
 
-class KafkaQueue(Generic[T]):
+class KafkaQueue[T]:
     """A reader's handle on a topic, which is created if it is missing.
 
     `group` is the consumer group that stores its offset. Without one, it begins at the end, with messages

@@ -97,7 +97,7 @@ class RedisBus:
     def close(self) -> None:
         self._clients.close()
 
-    def _create_manager_queue(
+    def _create_manager_queue[T](
         self, name: str, manager: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Queue[T]:
         """Return a queue that only one task-manager reads at a time. Senders pass no `manager`, and need no lock."""
@@ -108,7 +108,7 @@ class RedisBus:
             queue, Scripts(self._redis, self._keys), self._keys.reader_lock(name), manager, self._session_timeout
         )
 
-    def _create_queue(
+    def _create_queue[T](
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
     ) -> Inlet[T]:
         client = self._connect_redis(blocking=True)

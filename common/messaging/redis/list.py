@@ -10,7 +10,7 @@ import logging
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from redis import Redis
 from redis.exceptions import OutOfMemoryError
@@ -26,7 +26,6 @@ from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 if TYPE_CHECKING:
     from common.domain.messages import Order
 
-T = TypeVar("T")
 log = logging.getLogger("dts.queue")
 
 MAX_DEAD_LETTERS = 10_000
@@ -40,7 +39,7 @@ SHORT_WAIT_TIMEOUT = 0.5
 _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
-class RedisListQueue(Generic[T]):
+class RedisListQueue[T]:
     """A consumer's handle on the list `name`. `redis` must be a client that never repeats commands.
 
     `decode` raises BadMessage for invalid messages. `rejected` is the number of dead letters from this handle.
@@ -273,7 +272,7 @@ class RedisDispatches:
         self._redis = redis
         self._keys = keys
 
-    def publish(self, orders: "Sequence[Order]") -> None:
+    def publish(self, orders: Sequence[Order]) -> None:
         """Push each control message to its agent's list."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for order in orders:

@@ -46,7 +46,7 @@ class _Connection(ConnectionHandler):  # type: ignore[misc]
     It also stores the granted session timeout, and why there is no connection, for example an untrusted certificate.
     """
 
-    client: "Kazoo"
+    client: Kazoo
     _has_other_servers = False
     _last_server: tuple[str, str, int] | None = None
     _last_received_at = 0.0

@@ -140,7 +140,7 @@ class _Presence:
             else:
                 # The existing node is not ours: an expired session, another process or a person created it.
                 self._client.replace(self._path, self._data)
-        except (NodeExistsError, NoNodeError):
+        except NodeExistsError, NoNodeError:
             return False
         return True
 

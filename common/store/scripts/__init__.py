@@ -46,7 +46,7 @@ def source(name: str, folder: str = __name__) -> str:
 class ScriptCall(NamedTuple):
     """The arguments of `Scripts.call`, for `Scripts.call_all`."""
 
-    scripts: "Scripts"
+    scripts: Scripts
     name: str
     actor: str
     keys: Sequence[str]

@@ -256,7 +256,6 @@ local function fire(change)
   if repair ~= '' then
     return { change.run and start_with_ticket(schedule, change.run) or 'STALE_STATE', 0, 0, 0, '', '' }
   end
-  Hooks.changed.times(schedule)
   if change.seen ~= '' then
     redis.call('HSET', schedule.key, 'next', change.next, 'last', change.last, 'looksAt', change.looks_at)
   end
@@ -275,7 +274,6 @@ local function fire(change)
   local why_full = change.run and start(schedule, change.run)
   Hooks.changed.outcomes(schedule, stored)
   save(schedule, stored, change, why_full)
-  Hooks.changed.times(schedule, change.due)
   if epoch == '' then
     Queue.send_wakeup('bell:schedules')
   end

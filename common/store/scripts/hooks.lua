@@ -15,7 +15,6 @@ local Cancels = require 'stage5_ops.automation.descendants.scripts.cancels'
 local Descendants = require 'stage5_ops.automation.descendants.scripts.descendants'
 local Ending = require 'lib.ending'
 local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
-local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
 local Gates = require 'stage5_ops.automation.approvals.scripts.gates'
 local GroupPlaces = require 'stage5_ops.automation.jobs.flows.scripts.group_places'
 local Groups = require 'stage5_ops.automation.jobs.flows.scripts.groups'
@@ -35,8 +34,6 @@ local NewFiles = require 'stage5_ops.history.bundles.scripts.new_files'
 local NewerRuns = require 'stage5_ops.automation.jobs.scripts.newer_runs'
 local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
 local OldRuns = require 'stage5_ops.automation.jobs.scripts.old_runs'
-local Once = require 'stage5_ops.automation.open_work.scripts.once'
-local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local PausedTimes = require 'stage5_ops.automation.pause_records.scripts.paused_times'
 local ProjectIndexes = require 'stage5_ops.automation.projects.scripts.project_indexes'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
@@ -63,6 +60,9 @@ local Used = require 'stage5_ops.base.store.scripts.used'
 local Values = require 'stage5_ops.history.artifacts.scripts.values'
 local Wait = require 'stage5_ops.agents.unreachable.scripts.wait'
 local Warnings = require 'stage5_ops.base.store.scripts.warnings'
+local WorkChanges = require 'stage5_ops.automation.open_work.scripts.changes'
+local WorkGate = require 'stage5_ops.automation.open_work.scripts.gate'
+local WorkRuns = require 'stage5_ops.automation.open_work.scripts.work_runs'
 
 ---- fields: what a script reads for its hooks, along with its own fields of a task
 
@@ -180,7 +180,7 @@ end
 -- The last check of a task, or of a workflow of `count` tasks. Unless it is refused, the caller must create it.
 function Hooks.reserve.capacity(bounds, new, count)
   return not bounds.only_total and Used.has_project_indexes() and Quotas.refuse_over_quota(new, count)
-    or new.job and Once.admit(new)
+    or new.piece and WorkGate.admit(new)
     or new.submittedBy and not new.fired_for and Descendants.admit_descendant(new, count, bounds)
 end
 
@@ -193,7 +193,7 @@ function Hooks.reserve.retry(plan, first, call)
     Rollbacks.drop_from_kept(plan)
   end
   Items.add_following_items(plan.followers, plan.afresh or {})
-  local refusal = RetryPlans.refusal(plan, first, call) or Once.admit_retry(plan, call)
+  local refusal = RetryPlans.refusal(plan, first, call) or WorkGate.admit_retry(plan, call)
   if call.round and not refusal then
     RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
   end
@@ -227,7 +227,7 @@ function Hooks.created.task(task, all)
     Runs.on_create(task)
   end
   if task.job or task.fired_for then
-    OpenWork.on_create(task)
+    WorkRuns.on_create(task)
   end
   if task.repair then
     Repairs.on_create(task, 'task:' .. task.id)
@@ -262,7 +262,7 @@ end
 function Hooks.created.workflow(workflow)
   Runs.on_create_workflow(workflow)
   if workflow.job or workflow.fired_for or workflow.tracked then
-    OpenWork.on_create_workflow(workflow)
+    WorkRuns.on_create_workflow(workflow)
   end
   if workflow.repair then
     Repairs.on_create(workflow, 'workflow:' .. workflow.id)
@@ -277,8 +277,8 @@ function Hooks.created.step(task, workflow)
   if workflow.submittedBy then
     Descendants.open_descendant(task.id, workflow.submittedBy)
   end
-  if (workflow.job or workflow.tracked) and not task.job then
-    OpenWork.watch(task)
+  if (workflow.job or workflow.tracked or task.undoes) and not task.job then
+    WorkRuns.watch(task)
   end
   if workflow.follows then
     NewerRuns.warn_ahead(task)
@@ -490,7 +490,6 @@ function Hooks.started.task(task, agent_name)
   end
   if task.job then
     NewerRuns.on_work(task.id, agent_name)
-    OpenWork.on_start(task)
   end
 end
 
@@ -642,7 +641,6 @@ end
 function Hooks.changed.schedule(new, old, same)
   JobSchedules.note_trust(new.key, old.digest, new.digest, new.admin)
   if not same then
-    Gaps.settle(new.id)
     JobSchedules.on_write_schedule(new)
   end
 end
@@ -661,19 +659,12 @@ function Hooks.changed.due_time(schedule, how)
   end
 end
 
--- Called before and after the times of a schedule change. `due` are those that have just been handled, if any.
-function Hooks.changed.times(schedule, due)
-  -- A job that writes its own schedule is stored afterwards, and both are one change.
-  if not schedule.by_owner then
-    Gaps.settle(schedule.id, due)
-  end
-end
-
 -- Times of a schedule may have been fired, skipped or missed.
 function Hooks.changed.outcomes(schedule, stored)
   if stored.askedBy then
     JobSchedules.forget_askers(schedule)
   end
+  WorkChanges.note_times(schedule, stored)
   if schedule.missed > 0 then
     Notifications.notable({ schedule = schedule.id, count = schedule.missed })
   end
@@ -711,7 +702,7 @@ function Hooks.ended.task(task, after)
     RunOrder.on_end(task)
   end
   if Status.final[after] and (task.job or task.tracked) then
-    OpenWork.on_end(task, after)
+    WorkRuns.on_end(task, after)
   end
   if Status.final[after] and (task.notify or task.notifies or task.approval or task.followed) then
     Ends.on_end(task.key, task.id, after, task.notify, task.notifies, task.approval, task.followed)
@@ -861,7 +852,7 @@ function Hooks.retried.task(task, call)
   end
   task.unresolved = task.workflow and Steps.resolve_again(task.key)
   if task.job or task.tracked then
-    OpenWork.on_retry(task)
+    WorkRuns.on_retry(task)
   end
   if task.job and task.workflow then
     NewerRuns.warn_ahead(task)

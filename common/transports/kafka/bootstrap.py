@@ -4,20 +4,18 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
 from contextlib import ExitStack, closing
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from kafka.errors import KafkaTimeoutError
 
 from common.transports.kafka.connection_errors import NoBroker
 from common.transports.kafka.internals import Client, ConnectionManager, Network
 
-C = TypeVar("C", bound=Client)
-
 HEAD_START = 1.0
 """For how many seconds only one host is tried."""
 
 
-def bootstrap(client_class: type[C], servers: Sequence[str], **options: Any) -> C:
+def bootstrap[C: Client](client_class: type[C], servers: Sequence[str], **options: Any) -> C:
     """Create a client of this class with these options. Raises KafkaError, and NoBroker if no connection works."""
     managers: list[ConnectionManager] = []
     create = partial(_create, client_class, options=options, managers=managers)
@@ -28,7 +26,7 @@ def bootstrap(client_class: type[C], servers: Sequence[str], **options: Any) -> 
         raise NoBroker(errors or dict.fromkeys(servers, error)) from error
 
 
-def _first_to_connect(create: Callable[[Sequence[str]], C], servers: Sequence[str]) -> C:
+def _first_to_connect[C: Client](create: Callable[[Sequence[str]], C], servers: Sequence[str]) -> C:
     """Return the first client that connects.
 
     kafka-python skips a host that refuses connections, but spends its whole time limit on one that does not answer.
@@ -49,7 +47,7 @@ def _first_to_connect(create: Callable[[Sequence[str]], C], servers: Sequence[st
     return first.result()
 
 
-def _create(
+def _create[C: Client](
     client_class: type[C], servers: Sequence[str], options: Mapping[str, Any], managers: list[ConnectionManager]
 ) -> C:
     """Create a client, and add its connections to `managers`.

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 from urllib.parse import urlsplit
 
 from redis import ConnectionPool, DriverInfo, RedisError, __version__
@@ -36,13 +36,11 @@ _DRIVER = DriverInfo(lib_version=__version__)
 """Without it, redis-py searches the installed packages for its own version, for each connection."""
 PORT_WRONG = "its port is not a number up to 65535. In a password write / as %2F, # as %23, ? as %3F and @ as %40"
 
-T = TypeVar("T")
-
 
 class FirstErrorRetry(Retry):
     """If all tries fail, raises the error of the first one that may have been carried out, if there is one."""
 
-    def call_with_retry(self, do: Callable[[], T], fail: Callable[..., Any], *args: Any, **kwargs: Any) -> T:
+    def call_with_retry[T](self, do: Callable[[], T], fail: Callable[..., Any], *args: Any, **kwargs: Any) -> T:
         """Call `do` with retries. If all fail, prefer the first error after which the command may have been executed.
 
         A later error, like a refused connection, would wrongly suggest that nothing was done.
@@ -107,7 +105,7 @@ def _check_options(pool: ConnectionPool) -> None:
             raise ValueError(f"dts needs answers in the protocol RESP3; remove the option {name}")
     try:
         pool.connection_class(**pool.connection_kwargs)
-    except (TypeError, RedisError):
+    except TypeError, RedisError:
         raise ValueError("an option after its ? is unknown or invalid. Those for TLS need rediss://") from None
 
 

@@ -120,6 +120,6 @@ def _is_ready(connection: Any) -> bool:
     """Return whether it is connected, and has no data that nobody has read."""
     try:
         return connection.is_connected and not connection.can_read()
-    except (exceptions.ConnectionError, exceptions.TimeoutError, OSError):
+    except exceptions.ConnectionError, exceptions.TimeoutError, OSError:
         # The server has closed it.
         return False

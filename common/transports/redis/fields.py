@@ -10,9 +10,7 @@ This module must not import redis, because joined agents load it.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, Self, TypeVar, overload
-
-T_co = TypeVar("T_co", covariant=True)
+from typing import Any, Protocol, Self, overload
 
 
 class Stored(Protocol):
@@ -23,7 +21,7 @@ class Stored(Protocol):
 
 
 @dataclass(frozen=True)
-class Field(Generic[T_co]):
+class Field[T_co]:
     """A field of a hash. If it was not read, it has the same value as if the hash lacked it."""
 
     name: str

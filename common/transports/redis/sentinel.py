@@ -84,7 +84,7 @@ def _address(text: str) -> Address:
     return parts.hostname, parts.port or PORT
 
 
-def sentinel_pool(url: str, options: Mapping[str, Any]) -> "MasterPool":
+def sentinel_pool(url: str, options: Mapping[str, Any]) -> MasterPool:
     """Return a pool of connections to the master for such a URL. Raises ValueError."""
     found = parse_sentinel_url(url)
     secure = TLS_OPTIONS if found.tls else {}

@@ -86,7 +86,7 @@ def list_agents(ctx: click.Context, as_json: bool, redis_url: str | None) -> Non
         print_json({"agents": found})
     elif found or not on_terminal():
         # Scripts read the last column as the version.
-        names = (*COLUMNS, "untrusted") if on_terminal() else COLUMNS
+        names: tuple[str, ...] = (*COLUMNS, "untrusted") if on_terminal() else COLUMNS
         if on_terminal() and len({one.get("project") for one in found}) > 1:
             names = (*names, "project")
         print_table(
@@ -142,7 +142,7 @@ def _each(
     ctx: click.Context,
     redis_url: str | None,
     agents: Sequence[str],
-    ask: "Callable[[TaskConnection, str], Answer]",
+    ask: Callable[[TaskConnection, str], Answer],
     done: str,
 ) -> None:
     from dts_tools.cli.connection import open_tasks

@@ -36,7 +36,7 @@ class MomentType(click.ParamType):  # type: ignore[type-arg]  # generic only sin
             else:
                 # Without a zone it is the time of this machine.
                 moment = datetime.fromisoformat(str(value).strip().upper()).astimezone(UTC)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             self.fail(f"{value!r} is not a time; write 2d, 12h, 30m or 2026-11-07T03:00.", param, ctx)
         return from_datetime(moment)
 
@@ -112,8 +112,8 @@ def audit(
 
 
 def _entries(
-    connection: "TaskConnection", query: "AuditQuery", limit: int | None, after: str = ""
-) -> Iterator["AuditDocument"]:
+    connection: TaskConnection, query: AuditQuery, limit: int | None, after: str = ""
+) -> Iterator[AuditDocument]:
     """Yield entries, newest first, up to `limit` or down to the entry `after`."""
     cursor, left = "", limit
     while left is None or left > 0:
@@ -127,7 +127,7 @@ def _entries(
             return
 
 
-def _follow(connection: "TaskConnection", query: "AuditQuery", last: str, *, as_json: bool) -> None:
+def _follow(connection: TaskConnection, query: AuditQuery, last: str, *, as_json: bool) -> None:
     """Print new entries, oldest first, until the command is interrupted."""
     from dts_tools.cli.views.audit import print_entry
 

@@ -112,7 +112,7 @@ def _chosen(words: Sequence[str]) -> list[str]:
     return [name for name in SECTIONS if name in named]
 
 
-def _measure(plan: "BenchmarkPlan") -> "BenchmarkReport":
+def _measure(plan: BenchmarkPlan) -> BenchmarkReport:
     from dts_tools.bench.plan import run_plan
     from dts_tools.lab.until import WaitTimeout
 
@@ -130,7 +130,7 @@ def _progress(rounds: int, show: Callable[..., None]) -> Callable[[str, int, int
     return update
 
 
-def _show(sheet: "BenchmarkReport") -> None:
+def _show(sheet: BenchmarkReport) -> None:
     from dts_tools.bench.measurements import IN_MEMORY, QUIET
 
     columns = ("figure", "dts", "range", "floor", "of floor", "others", "what")
@@ -146,7 +146,7 @@ def _show(sheet: "BenchmarkReport") -> None:
         print_note(Cell(warning, "yellow"), ", ".join(sheet.noisy))
 
 
-def _row(figure: "Measurement") -> tuple[str, ...]:
+def _row(figure: Measurement) -> tuple[str, ...]:
     from dts_tools.bench.html_report import format_ratio
     from dts_tools.bench.measurements import number
 
@@ -161,7 +161,7 @@ def _row(figure: "Measurement") -> tuple[str, ...]:
     )
 
 
-def _write(path: Path, sheet: "BenchmarkReport") -> None:
+def _write(path: Path, sheet: BenchmarkReport) -> None:
     from dts_tools.bench.html_report import render_html
 
     path.write_text(render_html(sheet), encoding="utf-8")

@@ -36,7 +36,7 @@ _CANCELLED = {
     "--close",
     "note",
     metavar="NOTE",
-    help="Also record that the day of this scheduled run need not run, with this note.",
+    help="After the cancel, close the day of this run with this note, so that no repair runs it.",
 )
 @json_option
 @tasks_option
@@ -88,7 +88,7 @@ def cancel(
         ctx.exit(code)
 
 
-def _cancel_tasks(connection: "TaskConnection", task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:
+def _cancel_tasks(connection: TaskConnection, task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:
     answers, reasons = connection.tasks.cancel(task_ids, BY), {}
     with suppress(DtsError):  # These reads only improve the texts.
         for task_id, answer in zip(task_ids, answers, strict=True):
@@ -100,7 +100,7 @@ def _cancel_tasks(connection: "TaskConnection", task_ids: Sequence[str], *, as_j
     return outcomes_of(task_ids, answers, _CANCELLED, reasons)
 
 
-def _cancel_workflow(connection: "TaskConnection", workflow_id: str, *, always: bool) -> Outcome:
+def _cancel_workflow(connection: TaskConnection, workflow_id: str, *, always: bool) -> Outcome:
     from dts_tools.cli.steps import read_steps
 
     found = read_steps(connection, workflow_id)
@@ -119,7 +119,7 @@ def _cancel_workflow(connection: "TaskConnection", workflow_id: str, *, always: 
     return Outcome.of_workflow(workflow_id, answer, f"{workflow_id} {text}")
 
 
-def _note_clean_ups(workflow_id: str, steps: Sequence["StepDocument"]) -> None:
+def _note_clean_ups(workflow_id: str, steps: Sequence[StepDocument]) -> None:
     """The run ends only after them, and in a full store they can't end."""
     from dts_tools.output.console import print_note
 
@@ -127,7 +127,7 @@ def _note_clean_ups(workflow_id: str, steps: Sequence["StepDocument"]) -> None:
         print_note(f"Its clean-up still runs: {', '.join(names)}. To stop that too, repeat `dts cancel {workflow_id}`.")
 
 
-def _waiting_step(connection: "TaskConnection", steps: Sequence["StepDocument"]) -> str:
+def _waiting_step(connection: TaskConnection, steps: Sequence[StepDocument]) -> str:
     """Return why one of these steps can't be stopped now, or ''."""
     listed = [task for step in steps for task in step.get("tasks") or [step]]
     running = [step for step in listed if step.get("status") == "RUNNING" and step.get("agent")]

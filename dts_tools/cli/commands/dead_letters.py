@@ -124,7 +124,7 @@ def drop(ctx: click.Context, numbers: Sequence[int], all_of_them: bool, redis_ur
 
 
 @contextmanager
-def _opened(ctx: click.Context, redis_url: str | None) -> "Iterator[tuple[Backend, AllDeadLetters]]":
+def _opened(ctx: click.Context, redis_url: str | None) -> Iterator[tuple[Backend, AllDeadLetters]]:
     from common.messaging.dead_letters import AllDeadLetters, open_dead_letters
     from dts_tools.cli.connection import backend
 
@@ -134,7 +134,7 @@ def _opened(ctx: click.Context, redis_url: str | None) -> "Iterator[tuple[Backen
             yield connection, stored
 
 
-def _chosen(letters: "list[DeadLetter]", numbers: Sequence[int]) -> "list[DeadLetter]":
+def _chosen(letters: list[DeadLetter], numbers: Sequence[int]) -> list[DeadLetter]:
     if numbers and max(numbers) > len(letters):
         raise NotFound(f"there is no dead letter {max(numbers)}. `dts dlq list` shows the existing ones")
     return [letters[number - 1] for number in dict.fromkeys(numbers)] if numbers else letters
@@ -143,7 +143,7 @@ def _chosen(letters: "list[DeadLetter]", numbers: Sequence[int]) -> "list[DeadLe
 def _each(ctx: click.Context, redis_url: str | None, numbers: Sequence[int], all_of_them: bool, what: str) -> None:
     from dts_tools.cli.connection import record_audit
 
-    def handle(letters: "Sequence[DeadLetter]") -> int:
+    def handle(letters: Sequence[DeadLetter]) -> int:
         handled = stored.replay(letters) if what == "replay" else stored.drop(letters)
         record_audit(connection, f"letter.{what}", sorted({letter.queue for letter in letters}))
         return handled
@@ -166,11 +166,11 @@ def _each(ctx: click.Context, redis_url: str | None, numbers: Sequence[int], all
     print_note(f"{done} dropped.")
 
 
-def _fields(letter: "DeadLetter") -> dict[str, Any]:
+def _fields(letter: DeadLetter) -> dict[str, Any]:
     return {"queue": letter.queue, "at": letter.at, "reason": letter.reason, "id": letter.id, "body": _body(letter)}
 
 
-def _body(letter: "DeadLetter") -> str:
+def _body(letter: DeadLetter) -> str:
     from common.features.notifications.headers import hide_headers_in
 
     return hide_headers_in(letter.body)

@@ -66,7 +66,7 @@ def diff(before: str, after: str, lang: str | None, as_json: bool, *, details: b
         _print(old, new, found)
 
 
-def _document(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> dict[str, object]:
+def _document(old: StageSpec, new: StageSpec, found: StageDiff) -> dict[str, object]:
     return {
         "before": {"stage": old.number, "title": old.title},
         "after": {"stage": new.number, "title": new.title},
@@ -78,7 +78,7 @@ def _document(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> dict[st
     }
 
 
-def _print(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> None:
+def _print(old: StageSpec, new: StageSpec, found: StageDiff) -> None:
     click.echo(f"# wires\tstage {old.number}\tstage {new.number}")
     for wire in found.wires:
         click.echo("\t".join((wire.place, *_sides(wire.before, wire.after))))
@@ -90,14 +90,14 @@ def _print(old: "StageSpec", new: "StageSpec", found: "StageDiff") -> None:
         click.echo(line)
 
 
-def _title(old: "StageSpec", new: "StageSpec", language: str) -> str:
+def _title(old: StageSpec, new: StageSpec, language: str) -> str:
     from dts_tools.demo.engine.texts import load
 
     title = load(new.scenario().texts, language)("title") if new.scenario else new.title
     return load(PHRASES, language)("diff.title", before=old.number, after=new.number, title=title)
 
 
-def _draw_overview(old: "StageSpec", new: "StageSpec", language: str) -> None:
+def _draw_overview(old: StageSpec, new: StageSpec, language: str) -> None:
     from dts_tools.learning_path.overview.screen import overview_lines
 
     page = page_console()
@@ -106,7 +106,7 @@ def _draw_overview(old: "StageSpec", new: "StageSpec", language: str) -> None:
         page.print(line)
 
 
-def _draw_details(old: "StageSpec", new: "StageSpec", found: "StageDiff", language: str) -> None:
+def _draw_details(old: StageSpec, new: StageSpec, found: StageDiff, language: str) -> None:
     from rich.rule import Rule
     from rich.text import Text
 
@@ -128,7 +128,7 @@ def _draw_details(old: "StageSpec", new: "StageSpec", found: "StageDiff", langua
         page.print(Text(line, style=_style(line)), soft_wrap=True)
 
 
-def _wiring_table(old: "StageSpec", new: "StageSpec", found: "StageDiff", phrases: "Texts") -> "Table":
+def _wiring_table(old: StageSpec, new: StageSpec, found: StageDiff, phrases: Texts) -> Table:
     grid = _grid(phrases("diff.place"), *(phrases("diff.stage", number=spec.number) for spec in (old, new)))
     for wire in found.wires:
         before, after = _sides(wire.before, wire.after)
@@ -136,7 +136,7 @@ def _wiring_table(old: "StageSpec", new: "StageSpec", found: "StageDiff", phrase
     return grid
 
 
-def _files_table(found: "StageDiff", phrases: "Texts", purposes: Mapping[str, str]) -> "Table":
+def _files_table(found: StageDiff, phrases: Texts, purposes: Mapping[str, str]) -> Table:
     from rich.text import Text
 
     from dts_tools.demo.engine.purposes import described_as
@@ -148,7 +148,7 @@ def _files_table(found: "StageDiff", phrases: "Texts", purposes: Mapping[str, st
     return grid
 
 
-def _grid(*columns: str) -> "Table":
+def _grid(*columns: str) -> Table:
     from rich.table import Table
 
     grid = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
@@ -157,7 +157,7 @@ def _grid(*columns: str) -> "Table":
     return grid
 
 
-def _cell(text: str, style: str) -> "Text":
+def _cell(text: str, style: str) -> Text:
     from rich.text import Text
 
     return Text(text, style="dim" if text == NOTHING else style)

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 
-def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+def complete_step(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """The steps, with their titles."""
     from click.shell_completion import CompletionItem
 

@@ -95,14 +95,14 @@ def logs(ctx: click.Context, /, task_id: str, **options: Any) -> None:
             ctx.exit(exit_for(print_output(watcher, task, attempt, output)))
 
 
-def _note_not_started(task: "AnyTask") -> None:
+def _note_not_started(task: AnyTask) -> None:
     if task.status is Status.FAILED and task.result and not (task.agent and task.started_at):
         print_note(f"The task failed: {one_line(task.result.error)}")
     elif not task.attempt:
         print_note(f"The task has not started yet; it is {task.status}.")
 
 
-def _all_steps(connection: "TaskConnection", workflow_id: str, shown: "Shown", options: Mapping[str, Any]) -> int:
+def _all_steps(connection: TaskConnection, workflow_id: str, shown: Shown, options: Mapping[str, Any]) -> int:
     from dts_tools.cli.following import print_workflow_output
     from dts_tools.cli.workflows import require_workflow
 
@@ -116,7 +116,7 @@ def _all_steps(connection: "TaskConnection", workflow_id: str, shown: "Shown", o
     return max((code for _, code in read), default=0)
 
 
-def _log_document(connection: "TaskConnection", task: "AnyTask", attempt: int, encoding: str) -> tuple[object, int]:
+def _log_document(connection: TaskConnection, task: AnyTask, attempt: int, encoding: str) -> tuple[object, int]:
     """Return the JSON of an attempt's output, and the exit code."""
     from common.domain.output import decoded_part
     from dts_client.text import encoding_of_parts
@@ -140,7 +140,7 @@ def _encoding(name: str) -> str:
         raise click.BadParameter(str(error), param_hint="--encoding") from None
 
 
-def _attempt(task: "AnyTask", asked: int | None) -> int:
+def _attempt(task: AnyTask, asked: int | None) -> int:
     if asked is not None and asked > task.attempt:
         raise NotFound(f"task {task.task_id} has no attempt {asked}; attempts so far: {task.attempt}")
     return asked or task.attempt

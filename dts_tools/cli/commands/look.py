@@ -65,7 +65,7 @@ def look(once: bool, as_json: bool, redis_url: str | None) -> None:
             _print(picture)
 
 
-def _full_snapshot(there: "AttachedSystem") -> "SystemSnapshot":
+def _full_snapshot(there: AttachedSystem) -> SystemSnapshot:
     """Return one snapshot with all agents. Raises Unavailable."""
     for _ in range(LOOKS):
         picture = there.observer.look()
@@ -76,7 +76,7 @@ def _full_snapshot(there: "AttachedSystem") -> "SystemSnapshot":
     return picture
 
 
-def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
+def _show_live(there: AttachedSystem, phrases: Texts) -> None:
     from rich.console import Group
     from rich.live import Live
     from rich.text import Text
@@ -109,7 +109,7 @@ def _show_live(there: "AttachedSystem", phrases: "Texts") -> None:
         return
 
 
-def _show_once(picture: "SystemSnapshot", phrases: "Texts") -> None:
+def _show_once(picture: SystemSnapshot, phrases: Texts) -> None:
     from rich.text import Text
 
     from dts_tools.demo.terminal.drawing import dense_drawing
@@ -126,7 +126,7 @@ def _show_once(picture: "SystemSnapshot", phrases: "Texts") -> None:
         console.print()
 
 
-def _headline(picture: "SystemSnapshot") -> "Text":
+def _headline(picture: SystemSnapshot) -> Text:
     """Return the number of tasks in each status, or why Redis can't be read."""
     from dts_tools.demo.terminal.drawing import text
     from dts_tools.demo.terminal.panels import counts
@@ -136,7 +136,7 @@ def _headline(picture: "SystemSnapshot") -> "Text":
     return text("  ").join(map(text, counts(picture)))
 
 
-def _print(picture: "SystemSnapshot") -> None:
+def _print(picture: SystemSnapshot) -> None:
     """Print tab-separated rows under headings that begin with #."""
     from dts_tools.demo.terminal.panels import counts, panels_for_scripts, plain
 
@@ -150,7 +150,7 @@ def _print(picture: "SystemSnapshot") -> None:
             click.echo("\t".join(one_line(plain(cell)) for cell in cells))
 
 
-def _document(picture: "SystemSnapshot", place: str) -> dict[str, object]:
+def _document(picture: SystemSnapshot, place: str) -> dict[str, object]:
     return {
         "redis": place,
         "counts": dict(picture.counts),
@@ -174,7 +174,7 @@ def _document(picture: "SystemSnapshot", place: str) -> dict[str, object]:
     }
 
 
-def _topic_document(topic: "TopicSnapshot") -> dict[str, object]:
+def _topic_document(topic: TopicSnapshot) -> dict[str, object]:
     return {
         "name": topic.name,
         "group": topic.group or None,

@@ -116,7 +116,7 @@ def retry(ctx: click.Context, /, task_ids: Sequence[str], wait: bool, **options:
 
     \b
     Exit codes: 0 it waits to run (with --wait: it succeeded) · 1 it failed again · 3 not found
-      4 it or its clean-up has not ended, it succeeded, `once` refuses it, or it can't take the files or machine
+      4 it or its clean-up has not ended, it succeeded, its work is done, or it can't take the files or machine
       5 no server
       With several runs, 1 if some are left because the queue is full, 0 if all were retried now or before,
       and otherwise the highest code. With --open, 2 if you did not agree, and 4 if some work is left undone.
@@ -193,13 +193,13 @@ def _repair_if_asked(ctx: click.Context, names: Sequence[str], options: Mapping[
 class _Retry:
     """The requests of one command."""
 
-    def __init__(self, connection: "TaskConnection", options: Mapping[str, Any]) -> None:
+    def __init__(self, connection: TaskConnection, options: Mapping[str, Any]) -> None:
         from dts_tools.cli.insisting import through_api
         from dts_tools.cli.retry_checks import RetryChecks
 
         connection = through_api(connection) if options["again"] else connection
         self._followers = not options["no_followers"]
-        self.checks = RetryChecks(connection, followers=self._followers)
+        self.checks = RetryChecks(connection)
         self._connection, self._options, self._include = connection, options, options["include"]
         self.reasons, self.meanings = dict[str, str](), dict(_RETRIED)
         if options["again"]:
@@ -225,18 +225,18 @@ class _Retry:
             start = partial(retry_failed, self._connection, workflow_id, followers=self._followers)
         return start_or_insist(self._connection, start, again=self._options["again"])
 
-    def _send(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
+    def _send(self, task_ids: Sequence[str]) -> Sequence[Answer]:
         return self._connection.tasks.retry(task_ids, BY, followers=self._followers)
 
-    def _send_checked(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
-        """Retry tasks, and note the reason for each that its job's `once` refuses."""
+    def _send_checked(self, task_ids: Sequence[str]) -> Sequence[Answer]:
+        """Retry tasks, and note the reason for each whose work is done."""
         from common.domain.status import Answer
         from dts_tools.cli.insisting import start_or_insist
 
         try:
             answers = start_or_insist(self._connection, partial(self._send, task_ids), again=self._options["again"])
             refused = [task_id for task_id, answer in zip(task_ids, answers, strict=True) if answer is Answer.CONFLICT]
-            reasons = {task_id: self.checks.why_only_once(task_id) for task_id in refused}
+            reasons = {task_id: self.checks.why_refused(task_id) for task_id in refused}
         except AlreadyDone as refusal:
             answers = [Answer.CONFLICT] * len(task_ids)
             reasons = dict.fromkeys(task_ids, str(refusal))
@@ -246,7 +246,7 @@ class _Retry:
                 print_note(f"{task_id}: refused: {reason}")
         return answers
 
-    def _retry(self, connection: "TaskConnection", task_ids: Sequence[str]) -> Sequence["Answer"]:
+    def _retry(self, connection: TaskConnection, task_ids: Sequence[str]) -> Sequence[Answer]:
         from dts_tools.cli.revision_notes import old_code_notes, progress_notes, retry_warnings, revision_notes
 
         afresh = progress_notes(connection, task_ids=task_ids)
@@ -272,7 +272,7 @@ class _Retry:
                 self.meanings.update(STALE_STATE=_RETRIED["SAME"], TERMINAL=_RETRIED["SAME"])
         return answers
 
-    def _retry_with_files(self, task_ids: Sequence[str]) -> Sequence["Answer"]:
+    def _retry_with_files(self, task_ids: Sequence[str]) -> Sequence[Answer]:
         from dts_tools.cli.new_files import NewFiles
 
         files = NewFiles(self._connection, self._include)
@@ -286,7 +286,7 @@ class _Retry:
         return [answers[task_id] or retried[task_id] for task_id in task_ids]
 
 
-def _held_back(connection: "TaskConnection", task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
+def _held_back(connection: TaskConnection, task_ids: Sequence[str], *, alone: bool) -> dict[str, str]:
     """Return the reason for those of these refused tasks that have ended themselves."""
     from common.features.stage5.jobs.approval_reports import why_retry_waits
 
@@ -303,7 +303,7 @@ def _held_back(connection: "TaskConnection", task_ids: Sequence[str], *, alone: 
     return reasons
 
 
-def _retried_otherwise(connection: "TaskConnection", refused: Sequence[str], named: set[str]) -> dict[str, str]:
+def _retried_otherwise(connection: TaskConnection, refused: Sequence[str], named: set[str]) -> dict[str, str]:
     """Return a text for each refused task if none of them needs a retry of its own, and otherwise nothing."""
     texts, workflow = {}, cache(connection.tasks.workflow)
     with suppress(DtsError):
@@ -323,7 +323,7 @@ def _retried_otherwise(connection: "TaskConnection", refused: Sequence[str], nam
     return {}
 
 
-def _note_rest(connection: "TaskConnection", task_ids: Sequence[str]) -> None:
+def _note_rest(connection: TaskConnection, task_ids: Sequence[str]) -> None:
     """Name the workflows of these retried tasks that can't succeed without more retries, or an approval."""
     from dts_tools.cli.approval_notes import ApprovalNotes
 

@@ -100,7 +100,7 @@ def _fields(
     *, command: str | None, cron: Sequence[str], env: Sequence[tuple[str, str]], **given: Any
 ) -> dict[str, Any]:
     """Return the fields of the schedule, as in a file."""
-    task = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
+    task: dict[str, Any] = {"content": command, "env": dict(env), "labels": dict(given.pop("labels"))}
     task |= {name: given.pop(name) for name in ("type", "timeout", "retries", "cwd")} | {
         "maxLost": given.pop("max_lost"),
         "submits": given.pop("submits") or None,

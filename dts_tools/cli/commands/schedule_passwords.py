@@ -19,9 +19,7 @@ if TYPE_CHECKING:
 SAVED = "crontab.txt"
 
 
-def with_secrets(
-    entries: Sequence["CrontabEntry"], passwords: "Passwords", chosen: Sequence[str]
-) -> list["CrontabEntry"]:
+def with_secrets(entries: Sequence[CrontabEntry], passwords: Passwords, chosen: Sequence[str]) -> list[CrontabEntry]:
     """Return the entries with secrets for the variables that --secret names."""
     known = sorted({one.variable for one in passwords.found})
     if unknown := [name for name in chosen if name not in known]:
@@ -33,7 +31,7 @@ def with_secrets(
     ]
 
 
-def refuse_passwords(ctx: click.Context, plan: "ImportPlan", passwords: "Passwords") -> None:
+def refuse_passwords(ctx: click.Context, plan: ImportPlan, passwords: Passwords) -> None:
     """Exit if passwords would stay in the schedules, and print the commands that turn them into secrets."""
     chosen = ctx.params["secrets"]
     ids = {step.line: step.schedule_id for step in plan.steps if step.action != "refuse"}

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from dts_tools.cli.connection import Connection
 
 
-def writable_projects(connection: "Connection", stored: Sequence[dict[str, Any]]) -> list[str]:
+def writable_projects(connection: Connection, stored: Sequence[dict[str, Any]]) -> list[str]:
     """Return the chosen project, or else those in which the caller can store schedules."""
     try:
         seen = [project["projectId"] for project in connection.http.ask("GET", "/api/v1/projects")["projects"]]

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from dts_tools.crontab.plan import ImportPlan, ImportStep
 
 
-def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> None:
+def put_lines(tasks: Tasks, steps: Sequence[ImportStep], report: Report) -> None:
     """Store the schedules of these steps. If the system refuses the fields of AS_IN_CRON, new ones lose them.
 
     Before an agent is live, only a try shows whether the system is of stage 5. Other errors come again on the next try.
@@ -24,7 +24,7 @@ def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> 
     new = [step.schedule_id for step in steps if step.action == "create" and step.schedule.start_by_next]
     try:
         put_all(tasks, list(wanted.items()), report)
-    except (InvalidSchedule, InvalidTask):
+    except InvalidSchedule, InvalidTask:
         left = {name: schedule for name, schedule in wanted.items() if name not in report.done}
         refused_id = next(iter(left), None)
         if not new or refused_id != new[0]:
@@ -33,7 +33,7 @@ def put_lines(tasks: "Tasks", steps: Sequence["ImportStep"], report: Report) -> 
         put_all(tasks, list(left.items()), report)
 
 
-def note_users(entries: Sequence["CrontabEntry"], plan: "ImportPlan") -> None:
+def note_users(entries: Sequence[CrontabEntry], plan: ImportPlan) -> None:
     """Say which users the agents must list, or how to keep the users."""
     steps = [step for step in plan.steps if step.action != "refuse"]
     if users := sorted({step.user for step in steps if step.user}):

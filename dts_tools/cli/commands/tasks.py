@@ -112,7 +112,7 @@ def _warn_of_empty_filters(options: Mapping[str, Any]) -> None:
             print_note(f"warning: {option} is empty, so the list may have more tasks than you meant.")
 
 
-def _why_empty(query: "Query", statuses: Sequence[ShownStatus]) -> str:
+def _why_empty(query: Query, statuses: Sequence[ShownStatus]) -> str:
     from dts_client.query import given_fields
 
     filters = given_fields(query).keys() - {"oldest_first"}
@@ -121,7 +121,7 @@ def _why_empty(query: "Query", statuses: Sequence[ShownStatus]) -> str:
     return "No tasks. `dts submit 'echo hello'` makes one."
 
 
-def _query(options: Mapping[str, Any]) -> "Query":
+def _query(options: Mapping[str, Any]) -> Query:
     from common.domain.query import Query
     from common.text.name_patterns import checked_patterns
 
@@ -144,8 +144,8 @@ def _query(options: Mapping[str, Any]) -> "Query":
 
 
 def _list_page(
-    connection: "TaskConnection", query: "Query", statuses: Sequence[ShownStatus], limit: int, cursor: str
-) -> "tuple[list[AnyTask], str, Unavailable | None]":
+    connection: TaskConnection, query: Query, statuses: Sequence[ShownStatus], limit: int, cursor: str
+) -> tuple[list[AnyTask], str, Unavailable | None]:
     """Return a full page and the next cursor, even if many tasks have to be read. Only the last page may be shorter.
 
     If older tasks can't be read, as while the archive is away, return the newer ones and the error.

@@ -78,7 +78,7 @@ def tiny(stage: str, name: str | None, by_hand: bool, lang: str | None) -> None:
     screen.say(what_next(PathStep(int(stage), "tiny"), language), bold=True)
 
 
-def _converse(running: "Playground", *, by_hand: bool) -> None:
+def _converse(running: Playground, *, by_hand: bool) -> None:
     from dts_tools.learning_path.directions import source_path
     from dts_tools.tiny.prompt import Prompt
     from dts_tools.tiny.shows import TOUR, shows_of

@@ -70,7 +70,7 @@ def verify(
     ctx.exit(ExitCode.USAGE)
 
 
-def _obstacle(there: "AttachedSystem", spec: "StageSpec") -> str:
+def _obstacle(there: AttachedSystem, spec: StageSpec) -> str:
     """Return why this system can't be checked, or ''."""
     if there.stage not in (None, spec.number):
         return f"stage {there.stage} runs here, not stage {spec.number}"

@@ -80,7 +80,6 @@ def submit(
     from common.text.yaml_files import read_file
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.resubmission import reporting_stored, submit_with_retries
-    from dts_tools.cli.revision_notes import print_repeats
     from dts_tools.cli.uploads import Uploads
     from dts_tools.cli.workflows import print_agents, require_workflow, watch_workflow
     from dts_tools.cli.written_numbers import with_number_check
@@ -109,7 +108,6 @@ def submit(
         if answer is Answer.SAME:
             print_note(f"{own_id} was submitted before; `dts retry --all {own_id}` submits it again under a new id.")
         with reporting_stored(f"Workflow {own_id}", f"dts get {own_id}"):
-            print_repeats(connection, own_id, wanted.jobs)
             if any(task.on_each for task in wanted.tasks.values()):
                 print_agents(require_workflow(connection, own_id)["each"])
             if wait:
@@ -162,7 +160,7 @@ def list_workflows(
         print_note("No workflows. `dts workflow --help` shows how to write one.")
 
 
-def _check_mistakes(wanted: "Workflow", *, dry_run: bool = False) -> None:
+def _check_mistakes(wanted: Workflow, *, dry_run: bool = False) -> None:
     """Print the warnings. A dry run asks no server, so it also refuses what the server would."""
     from common.domain.errors import InvalidWorkflow
     from common.features.admission.checks import as_warnings
@@ -178,7 +176,7 @@ def _check_mistakes(wanted: "Workflow", *, dry_run: bool = False) -> None:
         print_note(f"warning: {warning}")
 
 
-def _preview(workflow_id: str | None, wanted: "Workflow", *, as_json: bool) -> None:
+def _preview(workflow_id: str | None, wanted: Workflow, *, as_json: bool) -> None:
     """Print the workflow as it would be stored, without the values of its notifications' headers."""
     from common.features.notifications.headers import hide_headers
     from common.text.yaml_files import yaml_text

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 STATE_STYLES = {"running": "green", "frozen": "cyan", "stopped": "yellow", "dead": "bold red"}
 
 
-def watch_cluster(cluster: "Cluster", present: Callable[["Cluster"], None], hint: str) -> None:
+def watch_cluster(cluster: Cluster, present: Callable[[Cluster], None], hint: str) -> None:
     """Present the cluster, then print each change of a member's state. Blocks until Ctrl-C or `dts down`."""
     from dts_tools.lab.errors import NotUp
 
@@ -41,7 +41,7 @@ def watch_cluster(cluster: "Cluster", present: Callable[["Cluster"], None], hint
         print_note("")
 
 
-def _next_states(cluster: "Cluster", seen: Mapping[str, str]) -> Mapping[str, str]:
+def _next_states(cluster: Cluster, seen: Mapping[str, str]) -> Mapping[str, str]:
     from dts_tools.lab.until import until
 
     until(lambda: _states(cluster) != seen, within=math.inf, every=0.2)
@@ -51,11 +51,11 @@ def _next_states(cluster: "Cluster", seen: Mapping[str, str]) -> Mapping[str, st
     return now
 
 
-def _states(cluster: "Cluster") -> dict[str, str]:
+def _states(cluster: Cluster) -> dict[str, str]:
     return {member.name: member.state for member in cluster.members()}
 
 
-def take_down(cluster: "Cluster", *, keep_data: bool = False) -> None:
+def take_down(cluster: Cluster, *, keep_data: bool = False) -> None:
     """Stop the cluster, and print what was stopped."""
     with spinner() as show_text:
         show_text("stopping ...")
@@ -63,7 +63,7 @@ def take_down(cluster: "Cluster", *, keep_data: bool = False) -> None:
     print_note(f"Stopped {_listed(taken)}." if _listed(taken) else "Nothing was running here.")
 
 
-def stop_and_delete(home: "Home", command: str, *, keep_data: bool, delete_data: bool) -> None:
+def stop_and_delete(home: Home, command: str, *, keep_data: bool, delete_data: bool) -> None:
     """Carry out `dts down` or `dts infra down`; `command` is "dts" or "dts infra". Says what happens to the data."""
     from dts_tools.lab.cluster.cluster import Cluster
     from dts_tools.lab.cluster.contents import contents_of
@@ -89,18 +89,18 @@ def _can_ask() -> bool:
     """Return whether somebody can see a question and answer it. A job in the background would be suspended."""
     try:
         return sys.stderr.isatty() and os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return False
 
 
-def note_stopped(cluster: "Cluster", home: "Home", command: str) -> None:
+def note_stopped(cluster: Cluster, home: Home, command: str) -> None:
     """Print what was stopped at the end of a run in the foreground, and where its data is."""
     if stopped := _listed(cluster.stopped):
         print_note(f"Stopped {stopped}.")
         note_kept_data(home, command)
 
 
-def note_kept_data(home: "Home", command: str) -> None:
+def note_kept_data(home: Home, command: str) -> None:
     """Print how to use or delete the data of a stopped cluster, if there is any."""
     if home.data.is_dir():
         print_note(
@@ -109,18 +109,18 @@ def note_kept_data(home: "Home", command: str) -> None:
         )
 
 
-def note_cleared(cluster: "Cluster") -> None:
+def note_cleared(cluster: Cluster) -> None:
     """Print which processes of a crashed cluster were ended before this one started, if any."""
     if cleared := _listed(cluster.cleared):
         print_note(f"A part of the earlier cluster had crashed. Stopped the rest first: {cleared}.")
 
 
-def _listed(taken: "TeardownResult") -> str:
+def _listed(taken: TeardownResult) -> str:
     strays = f"{taken.strays} leftover processes" if taken.strays else ""
     return " and ".join(filter(None, (", ".join(taken.members), strays)))
 
 
-def show(cluster: "Cluster | Home") -> None:
+def show(cluster: Cluster | Home) -> None:
     """Print a table of all members. A Home loads faster than a Cluster."""
     members = cluster.members()
     if on_terminal():
@@ -132,12 +132,12 @@ def show(cluster: "Cluster | Home") -> None:
     print_table(("name", "role", "pid", "state"), rows)
 
 
-def record(member: "ClusterMember") -> dict[str, object]:
+def record(member: ClusterMember) -> dict[str, object]:
     """Return a member as a JSON object."""
     return {"name": member.name, "role": member.role, "pid": _pid(member), "state": member.state}
 
 
-def _pid(member: "ClusterMember") -> int | None:
+def _pid(member: ClusterMember) -> int | None:
     return member.pid if member.state in ("running", "frozen") else None
 
 
@@ -201,7 +201,7 @@ def translating_errors(start_failed: ExitCode = ExitCode.FAILED) -> Iterator[Non
         raise _command_error(error, start_failed) from error
 
 
-def _command_error(error: "LabError", start_failed: ExitCode) -> CommandError:
+def _command_error(error: LabError, start_failed: ExitCode) -> CommandError:
     from dts_tools.lab import errors
 
     codes = {

@@ -52,7 +52,7 @@ def prepare(jars: Path) -> None:
                 print_note(f"{role} will work, but not start faster: Java wrote no class archive.")
 
 
-def show_installed(done: "Installed", folder: Path, source: str, *, as_json: bool) -> dict[str, Any]:
+def show_installed(done: Installed, folder: Path, source: str, *, as_json: bool) -> dict[str, Any]:
     """Print which jars were installed, unless `as_json`. Returns them and Java. Raises MissingServer without Java."""
     from dts_tools.lab.servers.java.runtime import find_java
 
@@ -88,7 +88,7 @@ def install_clients(jars: Path) -> None:
         print_note(f"With {folder} on PATH, you can run {', '.join(names)}.")
 
 
-def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[str, Any]:
+def install_programs(roles: Sequence[str], jars: Path, maven: Maven) -> dict[str, Any]:
     """Install SeaweedFS and Keycloak if they are asked for, and return the servers' paths. Raises MissingServer."""
     from dts_tools.lab.profile import Profile
     from dts_tools.lab.servers.java.install import install
@@ -97,7 +97,7 @@ def install_programs(roles: Sequence[str], jars: Path, maven: "Maven") -> dict[s
     from dts_tools.lab.servers.redis import available_binary
     from dts_tools.lab.servers.s3 import install_weed
 
-    def download(file: "Jar", folder: Path) -> None:
+    def download(file: Jar, folder: Path) -> None:
         with downloading() as (received, total):
             install([file], folder, maven, received, total)
 
@@ -121,7 +121,7 @@ def show_programs(found: Mapping[str, Any], *, as_json: bool) -> None:
     print_line(", ".join(f"{title} at {found[name]['path']}" for name, title in titles.items() if name in found))
 
 
-def record(cluster: "Cluster", member: "ClusterMember") -> dict[str, Any]:
+def record(cluster: Cluster, member: ClusterMember) -> dict[str, Any]:
     """Return a server as a JSON object."""
     running = member.state == "running"
     address = f"127.0.0.1:{member.port}" if member.port else None

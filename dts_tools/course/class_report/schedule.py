@@ -20,7 +20,7 @@ def default_jobs() -> int:
 
 def check_class(
     submissions: Sequence[Submission], workers: Workers, jobs: int, begins: Callable[[StageRun, bool], None]
-) -> Generator[Submission, None, None]:
+) -> Generator[Submission]:
     """Yield each submission when its result is final. Closing the iterator ends all programs and servers.
 
     Other threads call `begins` before each run, with whether it is a second check.

@@ -147,13 +147,13 @@ class Submission:
         programs = self.folder / run.programs
         try:
             return fingerprint(programs, StudentFolder(programs).commands())
-        except (OSError, NoFolder, BadFolder):
+        except OSError, NoFolder, BadFolder:
             return str(programs)
 
     def _missing_jar(self, run: StageRun) -> Path | None:
         try:
             jars = java.outdated_jars(StudentFolder(self.folder / run.programs))
-        except (OSError, NoFolder, BadFolder):
+        except OSError, NoFolder, BadFolder:
             return None
         return next((jar for jar in jars if not is_file(jar)), None)
 
@@ -167,7 +167,7 @@ class Submission:
             return False
         try:
             return not mentions(self._work, StudentFolder(self._work).commands(), _NEW_SERVER[run.stage])
-        except (OSError, NoFolder, BadFolder):
+        except OSError, NoFolder, BadFolder:
             return False
 
 

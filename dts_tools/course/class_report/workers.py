@@ -69,7 +69,7 @@ class Workers:
         if self._stopped_at is not None:
             raise Stopped
 
-    def _output(self, worker: "subprocess.Popen[bytes]") -> tuple[bytes, bytes] | None:
+    def _output(self, worker: subprocess.Popen[bytes]) -> tuple[bytes, bytes] | None:
         limit = time.monotonic() + STAGE_WITHIN
         while time.monotonic() < (limit if self._stopped_at is None else self._stopped_at + STOP_WITHIN):
             with suppress(subprocess.TimeoutExpired):
@@ -82,6 +82,6 @@ def _decode(stdout: bytes, stderr: bytes, code: int) -> StageResult:
         found = json.loads(stdout)
         passed = [str(step) for step in found["passed"]]
         return StageResult(passed, str(found["mistake"]), bool(found["certain"]), str(found["error"]))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         printed = " ".join(stderr.decode(errors="replace").split())
         return StageResult(certain=False, error=f"exit code {code}: {printed[-400:]}")

@@ -32,7 +32,7 @@ class FakeScheduler:
         try:
             found = json.loads(zookeeper.get(f"/live-agents/{self.agent}")[0]) if zookeeper else {}
             return str(found["boot"])
-        except (NoNodeError, ValueError, TypeError, KeyError):
+        except NoNodeError, ValueError, TypeError, KeyError:
             return ""
 
     def registered(self, but: str = "") -> Expectation:
@@ -73,7 +73,7 @@ def compact(message: str | bytes) -> str:
     return json.dumps(json.loads(message), ensure_ascii=False, separators=(",", ":"))
 
 
-def bus_of(trial: CheckRun) -> "CourseBus":
+def bus_of(trial: CheckRun) -> CourseBus:
     """Return the connection to the Kafka of this check."""
     assert trial.servers.bus  # noqa: S101  the checks of this stage start one
     return trial.servers.bus

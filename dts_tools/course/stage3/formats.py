@@ -23,7 +23,7 @@ class MessageFormat:
     decode: Callable[[bytes], object]
     fields: Mapping[str, object]
 
-    def mistake_in(self, messages: Sequence["ReceivedMessage"]) -> Cause | None:
+    def mistake_in(self, messages: Sequence[ReceivedMessage]) -> Cause | None:
         """Return what is wrong with the first invalid message, or None if all are valid."""
         for message in messages:
             try:

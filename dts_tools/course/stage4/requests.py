@@ -136,7 +136,7 @@ def _request(trial: CheckRun, method: str, path: str, raw: bytes | None = None, 
         reply = Reply(answer.status, answer.read().decode(errors="replace"))
     except TimeoutError:
         return Reply(0, timed_out=True)
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return Reply(0)
     finally:
         connection.close()

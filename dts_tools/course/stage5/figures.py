@@ -106,10 +106,10 @@ def _kill_after_storing(trial: CheckRun) -> None:
     trial.expect("works", ended(trial, last), within=ENDED_WITHIN)
 
 
-def _all_reports(trial: CheckRun) -> "Sequence[ReceivedMessage]":
+def _all_reports(trial: CheckRun) -> Sequence[ReceivedMessage]:
     """Return all reports of the agent, when they include the ends of five tasks. Raises CheckFailed."""
 
-    def found() -> "Sequence[ReceivedMessage]":
+    def found() -> Sequence[ReceivedMessage]:
         reports = bus_of(trial).reports()
         ends = [update for report in reports for update in report.updates if isinstance(update, FinishedAttempt)]
         return tuple(reports) if len(ends) >= TASKS else ()

@@ -192,7 +192,7 @@ class CourseSession:
             return Text(texts("copy.failed", why=error.translated(self.language)), style="yellow")
         return Text(texts("copy.kept", folder=copy.relative_to(self.folder.path)), style="dim") if copy else None
 
-    def _busy(self, lesson: Lesson) -> "AbstractContextManager[object]":
+    def _busy(self, lesson: Lesson) -> AbstractContextManager[object]:
         """Show on a terminal that a check is running."""
         if not self.console.is_terminal or self.stay:
             return nullcontext()

@@ -74,7 +74,7 @@ class PointsTable:
 
     def _aligned(self, folder: str, points: str, remark: str, not_checked: str) -> str:
         widths = (self._widest_name, max(cell_len(self._headings[1]), len("30/30")), cell_len(self._headings[3]))
-        start = "".join(f"{cell}  " for cell in map(set_cell_size, (folder, points, not_checked), widths))
+        start = "".join(f"{cell}  " for cell in map(set_cell_size, (folder, points, not_checked), widths, strict=False))
         space = max(shutil.get_terminal_size().columns - cell_len(start), _SHORTEST_REMARK)
         return start + (remark if cell_len(remark) <= space else set_cell_size(remark, space - 1) + "…")
 

@@ -71,7 +71,7 @@ class SendRequest:
             for answer in threads.map(lambda one: self._send(endpoint, one), [outgoing] * self.times):
                 names.answers.note(self.name, answer)
 
-    def _send(self, endpoint: ApiEndpoint, outgoing: "_Request") -> RecordedResponse:
+    def _send(self, endpoint: ApiEndpoint, outgoing: _Request) -> RecordedResponse:
         answers: list[RecordedResponse] = []
 
         def served() -> bool:
@@ -230,7 +230,7 @@ def _request(endpoint: ApiEndpoint, outgoing: _Request) -> RecordedResponse:
     except HTTPError as refusal:
         with refusal:
             answered = RecordedResponse(refusal.code, _parsed(refusal.read()))
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         answered = RecordedResponse(0)
     return answered
 

@@ -73,7 +73,7 @@ def readable(line: str) -> str:
 def _of_json(line: str) -> LogLine | None:
     try:
         payload = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if not isinstance(payload, dict) or not {"time", "event"} <= set(payload):
         return None

@@ -38,7 +38,7 @@ def _scrape_one(address: str, name: str) -> list[MetricSample]:
     try:
         with open_url(f"http://{address}/metrics", timeout=WITHIN) as answer:
             text = answer.read().decode()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return []
     if name:
         # To parse all lines takes much longer than to get them.

@@ -201,7 +201,7 @@ class Player:
         self._pause_for_manual_faults()
         try:
             act.perform(self._world, self._names)
-        except (DtsError, WaitTimeout):
+        except DtsError, WaitTimeout:
             if self._repair.is_due:
                 self._perform(act)
             elif not self._disturbed:

@@ -7,15 +7,13 @@ or on an empty set.
 
 from collections.abc import Callable, Mapping, Sized
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.snapshot import SystemSnapshot
 
 NO_TASK, NO_REGISTRY = "no such task", "no registry"
 """What a probe sees if its subject is missing. An empty value could be the expected one."""
-
-Subjects = TypeVar("Subjects", bound=Sized)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +42,7 @@ class Probe:
     """Whether it reads processes or log files, which can be seen only in a cluster on this machine."""
     counts_messages: bool = False
     """Whether it needs the number of messages on the bus, which a custom bus may not know."""
-    resized: "Callable[[SystemSize], Probe] | None" = field(default=None, kw_only=True)
+    resized: Callable[[SystemSize], Probe] | None = field(default=None, kw_only=True)
     """Returns the probe for a system of another size than the demo's; None if the size does not matter."""
     label: str = field(default="", kw_only=True)
     """What its value means. `all_of` shows it, because a bare yes or no can't be understood among other values."""
@@ -78,7 +76,7 @@ def _labelled(probe: Probe, value: Any) -> Any:
     return {probe.label: value} if probe.label else value
 
 
-def at_least_one(subjects: Subjects) -> Subjects:
+def at_least_one[Subjects: Sized](subjects: Subjects) -> Subjects:
     """Return `subjects`. Raises ValueError if it is empty, because a claim about nothing is always true."""
     if not subjects:
         raise ValueError("a probe needs at least one thing to check")

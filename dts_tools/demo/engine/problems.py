@@ -23,5 +23,5 @@ def read_problems(api: ApiEndpoint) -> Sequence[str] | None:
     except HTTPError as refusal:
         refusal.close()
         return None
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return None

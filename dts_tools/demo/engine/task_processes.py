@@ -25,6 +25,6 @@ def _found(below: str) -> Iterator[TaskProcess]:
                 continue
             task_id, attempt = values[b"TASK_ID"].decode(), int(values[b"TASK_ATTEMPT"])
             yield TaskProcess(task_id, attempt, pid, Path(f"/proc/{pid}/comm").read_text().strip())
-        except (OSError, KeyError, ValueError):
+        except OSError, KeyError, ValueError:
             # The process has ended, belongs to another user, or is not a task.
             continue

@@ -66,7 +66,7 @@ def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     ]
 
 
-def _snapshot(partition: "Partition") -> PartitionSnapshot:
+def _snapshot(partition: Partition) -> PartitionSnapshot:
     # The summary of an update about no task has only the sender, like "(agent-1)".
     messages = [
         MessageSnapshot(offset, summary, is_empty_update=summary.startswith("("))

@@ -58,7 +58,7 @@ class Panel:
     problem: str = field(default="", kw_only=True)
     """Why its rows can't be read."""
 
-    def brief(self, rows: int) -> "Panel":
+    def brief(self, rows: int) -> Panel:
         """Return the panel with at most `rows` rows, and without empty queues."""
         full = [row for row in self.rows if self.id != QUEUES or row == self.rows[0] or row.cells[2]]
         kept = sorted(full, key=lambda row: not row.notable)[:rows]

@@ -47,7 +47,7 @@ def replay_all(replays: Sequence[tuple[int, Replay]], console: Console) -> list[
     return [child.result for child in children if child.result]
 
 
-def _receive_messages(running: dict[Any, "_Child"]) -> None:
+def _receive_messages(running: dict[Any, _Child]) -> None:
     """Wait for messages on the pipes of these children, and remove the children that have finished."""
     for pipe in wait(list(running)):
         if not running[pipe].receive():

@@ -85,7 +85,7 @@ class StageReplay(QuietListener):
         # The last line is a command for a real server.
         self._print(*verdict(outcome, self._texts, self._phrases)[:-1], indent=4)
 
-    def _play(self, world: "InProcessWorld") -> None:
+    def _play(self, world: InProcessWorld) -> None:
         player = Player(world, Observer(world, names_of(world)), SystemClock(), self)
         player.skip_wait_for_leases = world.skipper.skip_wait_for_leases
         for number, beat in enumerate(self._scenario, 1):

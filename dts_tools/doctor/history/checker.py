@@ -33,8 +33,6 @@ from dts_tools.doctor.history.liveness import AvailableAgents, check_liveness
 from dts_tools.doctor.history.machine_owners import OwnerLog, check_machine_owners
 from dts_tools.doctor.history.machine_runs import MachineRuns
 from dts_tools.doctor.history.outermost_runs import OutermostRuns
-from dts_tools.doctor.history.owed_work import check_owed_work
-from dts_tools.doctor.history.passed_days import check_passed_days
 from dts_tools.doctor.history.pauses import check_pauses
 from dts_tools.doctor.history.rates import RateCheck
 from dts_tools.doctor.history.reader import archived_records
@@ -47,12 +45,12 @@ from dts_tools.doctor.history.run_order import RunOrderCheck
 from dts_tools.doctor.history.runs import check_runs
 from dts_tools.doctor.history.schedule_times import ScheduleHistory, check_schedule_times
 from dts_tools.doctor.history.secret_uses import check_secret_uses
-from dts_tools.doctor.history.single_runs import check_single_runs
 from dts_tools.doctor.history.step_values import ReadTasks, check_step
 from dts_tools.doctor.history.step_waits import StepWaits
 from dts_tools.doctor.history.transitions import check_step_transitions, check_transitions
 from dts_tools.doctor.history.trust import Lookup, TrustCheck, check_refusals
 from dts_tools.doctor.history.waiting import check_waiting
+from dts_tools.doctor.history.work.check import check_work
 
 KEPT = 1000
 """How many violations of each invariant to keep. Further ones are only counted."""
@@ -203,10 +201,8 @@ class HistoryChecker:
         """Check the runs of jobs and the uses of secrets in a store. Raises Unavailable."""
         self._note(check_job_runs(redis, keys))
         self._note(check_run_numbers(redis, keys))
-        self._note(check_owed_work(redis, keys))
         self._note(check_pauses(redis, keys))
-        self._note(check_passed_days(redis, keys))
-        self._note(check_single_runs(redis, keys))
+        self._note(check_work(redis, keys, self._terms.clock_jumped))
         self._note(check_secret_uses(redis, keys, archive))
 
     @property

@@ -31,7 +31,7 @@ class ClientLog:
             self._by_request[call.request_id].append(call)
 
     @classmethod
-    def read(cls, path: Path) -> "ClientLog":
+    def read(cls, path: Path) -> ClientLog:
         """Read a log. Raises OSError, and BadMessage with the number of the invalid line."""
         with path.open("rb") as file:
             lines = (line.decode(errors="replace") for line in as_utf8(file))

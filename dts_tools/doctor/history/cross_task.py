@@ -151,11 +151,11 @@ class _Lifetime:
     last: float
 
     @classmethod
-    def of(cls, life: TaskRecords, longer: float) -> "_Lifetime":
+    def of(cls, life: TaskRecords, longer: float) -> _Lifetime:
         ended = life.entries and life.entries[-1].after.final
         return cls(life.task_id, life.created, life.entries[-1].at + longer if ended else math.inf)
 
-    def meets(self, other: "_Lifetime") -> bool:
+    def meets(self, other: _Lifetime) -> bool:
         return self.first <= other.last and other.first <= self.last
 
 

@@ -93,14 +93,17 @@ I50 = Invariant("I50", "a failed run undoes all work that has begun, and no othe
 I51 = Invariant("I51", "attempts start no faster than their rates allow")
 I52 = Invariant("I52", "the work of a failed run that a schedule caused is done, open or closed")
 I53 = Invariant("I53", "no schedule, followed run, webhook or repair starts a run of a paused job")
-I54 = Invariant("I54", "each day that a schedule has passed is done, running, closed or listed, if its days count")
-I55 = Invariant("I55", "with once, at most one run of some work is in progress or has succeeded, unless a person chose")
+I54 = Invariant("I54", "each period that a schedule has passed has a record, if the days of its job count")
+I55 = Invariant("I55", "no run repeats work that is running or done, unless somebody insists or the repeat is meant")
+I56 = Invariant("I56", "work is done only if the newest run that began has succeeded, and was not rolled back")
+I57 = Invariant("I57", "with once, the work of a run that was interrupted is unknown")
+I58 = Invariant("I58", "the lists and indexes of work agree with its records and runs")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
     *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
-    *(I45, I46, I47, I48, I49, I50, I51, I52, I53, I54, I55),
+    *(I45, I46, I47, I48, I49, I50, I51, I52, I53, I54, I55, I56, I57, I58),
 )
 """All invariants, in the order of the report."""
 

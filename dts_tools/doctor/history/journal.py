@@ -43,7 +43,7 @@ def read_lines(path: Path) -> Iterator[JournalLine]:
                 what, task_id, attempt, pid, at = words
                 wall = started + float(at) if started else 0.0
                 yield JournalLine(what, task_id, int(attempt), int(pid), float(at), wall, host)
-            except (ValueError, IndexError):
+            except ValueError, IndexError:
                 raise BadMessage(f"{path}, line {number}: {text.strip()[:80]!r} is not a line of a journal") from None
 
 

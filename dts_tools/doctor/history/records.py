@@ -26,7 +26,7 @@ class Entry:
     raw: str
 
     @classmethod
-    def parse(cls, raw: str) -> "Entry":
+    def parse(cls, raw: str) -> Entry:
         """Read an entry. Raises ValueError if it is invalid."""
         try:
             content = json.loads(raw)

@@ -22,7 +22,9 @@ def in_decimals(value: Any) -> Any:
 def can_mean(given: Any, value: Any) -> bool:
     """Return whether a job may read what it was given as this value of a parameter."""
     if isinstance(value, list):
-        return any(len(items) == len(value) and all(map(can_mean, items, value)) for items in _as_lists(given))
+        return any(
+            len(items) == len(value) and all(map(can_mean, items, value, strict=False)) for items in _as_lists(given)
+        )
     text = _bare(given) if isinstance(given, str) else json.dumps(given)
     if isinstance(value, bool):
         return text.lower() in (("true", "yes", "on") if value else ("false", "no", "off"))

@@ -15,7 +15,7 @@ def take_over(home: Home, new: LocalClusterState) -> TeardownResult:
     """
     try:
         old = home.read()
-    except (NotUp, UnusableHome):
+    except NotUp, UnusableHome:
         # The state is missing or damaged, for example after a power failure. The mark still finds the processes.
         return end_processes(home, keep_data=True)
     _refuse_if_running(home, old, new)

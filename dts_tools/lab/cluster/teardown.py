@@ -104,7 +104,7 @@ def _remove_sockets(seaweed: ClusterMember) -> None:
 def _members(home: Home) -> list[ClusterMember]:
     try:
         return home.read().members
-    except (NotUp, UnusableHome):
+    except NotUp, UnusableHome:
         return []
 
 

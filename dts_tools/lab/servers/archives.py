@@ -41,7 +41,7 @@ def write(role: str, jars: Path) -> bool:
         for old in jars.glob(f"{role}-*{archive.suffix}"):
             old.unlink()
         draft.rename(archive)
-    except (WaitTimeout, OSError, subprocess.TimeoutExpired):
+    except WaitTimeout, OSError, subprocess.TimeoutExpired:
         return False
     finally:
         draft.unlink(missing_ok=True)
@@ -49,7 +49,7 @@ def write(role: str, jars: Path) -> bool:
 
 
 @contextmanager
-def _server(role: str, jars: Path, option: str) -> Iterator["subprocess.Popen[bytes]"]:
+def _server(role: str, jars: Path, option: str) -> Iterator[subprocess.Popen[bytes]]:
     """For the block, a server runs with this option of Java."""
     server = SERVERS[role]
     member = ClusterMember(role, role, [], list(islice(free_ports(), server.ports)))

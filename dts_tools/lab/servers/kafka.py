@@ -144,5 +144,5 @@ def _brokers(port: int) -> int:
             with connection.makefile("rb") as answer:
                 _, same, _, brokers = struct.unpack(">iiii", answer.read(16))
                 return brokers if same == 1 else 0
-    except (OSError, struct.error):
+    except OSError, struct.error:
         return 0

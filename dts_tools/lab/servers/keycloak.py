@@ -76,7 +76,7 @@ class KeycloakServer:
             with closing(HTTPConnection(LOOPBACK, site.member.port, timeout=1)) as connection:
                 connection.request("GET", "/realms/master")
                 return connection.getresponse().status == 200
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
 

@@ -132,5 +132,5 @@ def _is_healthy(port: int) -> bool:
         with closing(HTTPConnection(LOOPBACK, port, timeout=0.4)) as connection:
             connection.request("GET", "/healthz")
             return connection.getresponse().status == 200
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return False

@@ -322,7 +322,7 @@ def _read_parent(pid: int) -> int | None:
         # The line is "pid (name) state parent …". The name may contain anything, even spaces and parentheses.
         _, _, after_name = stat.rpartition(b")")
         return int(after_name.split()[1])
-    except (OSError, IndexError):
+    except OSError, IndexError:
         return None
 
 

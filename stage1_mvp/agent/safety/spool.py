@@ -49,7 +49,7 @@ class Spool:
         self._all_stored = True
         self._write_failed = False
 
-    def sibling(self, suffix: str) -> "Spool":
+    def sibling(self, suffix: str) -> Spool:
         """Return a further file of the same boot, `<boot>.<suffix>`."""
         return Spool(self.directory, f"{self._path.name}.{suffix}")
 

@@ -57,7 +57,7 @@ class ThreadPool:
             self._work(attempt)
             attempt = self._wait_for_attempt(wakeup_lock)
 
-    def _wait_for_attempt(self, wakeup_lock: "threading.Lock") -> RunningAttempt | None:
+    def _wait_for_attempt(self, wakeup_lock: threading.Lock) -> RunningAttempt | None:
         """Take the next attempt from the queue, and sleep while there is none. Returns None if the pool is closed."""
         with self._lock:
             self._idle_threads += 1
@@ -68,7 +68,7 @@ class ThreadPool:
             self._wake_one_thread()
             return attempt
 
-    def _sleep_until_woken(self, wakeup_lock: "threading.Lock") -> None:
+    def _sleep_until_woken(self, wakeup_lock: threading.Lock) -> None:
         """Sleep until another thread wakes this one. Like Condition.wait, this unlocks the pool meanwhile."""
         self._wakeup_locks.append(wakeup_lock)
         self._lock.release()

@@ -6,7 +6,7 @@ of an agent; its id changes at each restart.
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from common.clock import Clock
 from common.contracts import Dispatches
@@ -31,7 +31,6 @@ CONFIRMING_HEARTBEATS = 2
 """How many more heartbeats must arrive after a mismatch was first seen, before the scan acts."""
 
 Attempt = tuple[str, int]
-K = TypeVar("K")
 
 
 class _MissingTask(NamedTuple):
@@ -191,7 +190,7 @@ def _is_current_attempt(task: Task, suspect: _StrayAttempt) -> bool:
     return task.status in IN_PROGRESS and is_same_attempt
 
 
-def _track_mismatches(
+def _track_mismatches[K](
     first_sightings: dict[K, _FirstSeen], heartbeat_by_mismatch: Mapping[K, Heartbeat], now: float
 ) -> list[K]:
     """Record when each mismatch between the store and an agent's heartbeat was first seen, and return the lasting ones.

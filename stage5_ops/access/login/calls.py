@@ -4,11 +4,8 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import copy_context
-from typing import TypeVar
 
 from common.domain.errors import Unavailable
-
-T = TypeVar("T")
 
 
 class BoundedCalls:
@@ -19,11 +16,11 @@ class BoundedCalls:
         self._server, self._timeout, self._error = server, timeout, error
         self._slots = threading.BoundedSemaphore(most)
 
-    def call(self, act: Callable[[], T]) -> T:
+    def call[T](self, act: Callable[[], T]) -> T:
         """Return the result of `act`. Raises its errors, or `error` if it takes too long or too many calls run."""
         return self.wait(self.begin(act))
 
-    def begin(self, act: Callable[[], T]) -> Future[T]:
+    def begin[T](self, act: Callable[[], T]) -> Future[T]:
         """The first half of `call`; it does not block."""
         if not self._slots.acquire(blocking=False):
             raise self._error(f"too many requests wait for {self._server}")
@@ -32,14 +29,14 @@ class BoundedCalls:
         threading.Thread(target=copy_context().run, args=(self._run, act, result), name="login", daemon=True).start()
         return result
 
-    def wait(self, result: Future[T]) -> T:
+    def wait[T](self, result: Future[T]) -> T:
         """The second half of `call`. Several threads may wait for one call."""
         try:
             return result.result(self._timeout)
         except TimeoutError:
             raise self._error(f"{self._server} has not answered within {self._timeout:g} s") from None
 
-    def _run(self, act: Callable[[], T], result: Future[T]) -> None:
+    def _run[T](self, act: Callable[[], T], result: Future[T]) -> None:
         try:
             try:
                 value = act()

@@ -109,7 +109,7 @@ def end(session_id: str | None, person: str | None, as_json: bool) -> None:
 
 
 @contextmanager
-def _open_api() -> Iterator["Http"]:
+def _open_api() -> Iterator[Http]:
     from stage5_ops.base.refusals import open_api
 
     with open_api(click.get_current_context(), "sessions need the API of a server") as (_, api):

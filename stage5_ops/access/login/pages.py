@@ -104,7 +104,7 @@ def _flow(visit: PageRequest) -> Flow | None:
     return Flow(**found) if valid else None
 
 
-def _redeem(login: "LoginService", flow: Flow) -> "NewSession":
+def _redeem(login: LoginService, flow: Flow) -> NewSession:
     provider, given = login.provider, request.args
     if given.get("iss", provider.config.issuer) != provider.config.issuer:
         raise login.audited(LoginRefused("bad-token", "the answer comes from another issuer"))
@@ -117,7 +117,7 @@ def _redeem(login: "LoginService", flow: Flow) -> "NewSession":
     return login.start_session(answer, flow.nonce, "console")
 
 
-def _enter(visit: PageRequest, login: "LoginService", started: "NewSession", back: str) -> Response:
+def _enter(visit: PageRequest, login: LoginService, started: NewSession, back: str) -> Response:
     if visit.session.secret:
         # No browser has that session from now on. If it can't be ended, it expires.
         with suppress(DtsError):
@@ -141,7 +141,7 @@ def _failed(visit: PageRequest, error: DtsError, back: str) -> Response:
     return visit.page("login-failed.html", problem.kind.status, live=False, **values)
 
 
-def _login() -> "LoginService":
+def _login() -> LoginService:
     if (login := current_login()) is None:
         raise Problem(NOT_FOUND, "login by OpenID Connect is not set up; `dts docs login` says how")
     return login

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from common.domain.status import Answer
 from common.features.operations.declarations import Document
@@ -17,7 +17,6 @@ from stage5_ops.access.login.keys import LoginKeys
 from stage5_ops.access.login.roles import grants_of, role_fields
 from stage5_ops.access.tokens.store import IN_PROJECTS
 
-Fields = TypeVar("Fields", bound=RoleFields)
 SESSION_ID = "[0-9a-f]{12}"
 MAX_OF_PERSON = 20
 """A further login of a person ends their oldest session."""
@@ -28,7 +27,7 @@ def session_id(digest: str) -> str:
     return digest[:12]
 
 
-def guarded(fields: Fields) -> Fields:
+def guarded[Fields: RoleFields](fields: Fields) -> Fields:
     """Add the prefix IN_PROJECTS to a role that holds only in projects. Changes `fields`."""
     if "roles" in fields:
         fields["role"] = IN_PROJECTS + fields["role"]
@@ -97,5 +96,5 @@ def _valid(text: str, now: float) -> StoredSession | None:
     try:
         record: StoredSession = json.loads(text)
         return record if to_seconds(record["expiresAt"]) > now else None
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None

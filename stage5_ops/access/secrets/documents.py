@@ -1,8 +1,6 @@
 """The JSON objects that the operations on secrets return, and the REST API sends."""
 
-from typing import Literal, NotRequired
-
-from typing_extensions import TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 
 class SecretFields(TypedDict):

@@ -82,7 +82,7 @@ class SecretGate:
         except CorruptTask:
             # Whoever reads the grant fails it, as any other task that can't be read.
             return None
-        except (AttributeError, TypeError):
+        except AttributeError, TypeError:
             raise SecretError("another program has changed the task's `secrets` or `secretFiles`") from None
         if names and caller.get().exposed:
             raise SecretError(
@@ -132,6 +132,6 @@ class SecretGate:
         try:
             lease = StoredLease(self._store.leases([agent])[agent])
             labels = dict(json.loads(lease.labels_json or "{}"))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             labels = {}
         return labels | {AGENT_LABEL: agent}

@@ -43,6 +43,6 @@ def _names(task: Task) -> list[str]:
         return []
     try:
         return list(map(str, spec.secret_names))
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         # Another program has changed its hash. That must not stop the other tasks.
         return []

@@ -87,7 +87,7 @@ def _parse(raw: bytes) -> SecretChange:
         return SecretChange.of(load_json(raw.decode()))
     except SecretError as error:
         raise Problem(INVALID_BODY, str(error)) from None
-    except (BadSyntax, DuplicateKey, UnicodeError, RecursionError):
+    except BadSyntax, DuplicateKey, UnicodeError, RecursionError:
         raise Problem(NOT_JSON, "the body is not JSON in UTF-8, or has a field twice") from None
 
 

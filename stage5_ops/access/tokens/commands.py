@@ -261,7 +261,7 @@ def revoke(name: str, as_json: bool, **where: Any) -> None:
         click.echo(f"{name}\t{'removed' if click.get_current_context().command is remove else 'revoked'}")
 
 
-def _created_with(name: str, token_store: "Place") -> list[str]:
+def _created_with(name: str, token_store: Place) -> list[str]:
     """Return the valid tokens that the token `name` has created; none if the list can't be read."""
     try:
         tokens = [row for row in token_store.read()[0] if row["name"] != name and not row.get("expired")]
@@ -278,7 +278,7 @@ COMMANDS = [token]
 
 
 @contextmanager
-def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
+def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterator[Place]:
     """Yield the place of the tokens. An option on the command line takes precedence over the environment."""
     from dts_tools.cli.connection import refuse_project
     from stage5_ops.access.tokens.places import FileTokens
@@ -308,7 +308,7 @@ def _open(file: Path | None, redis_url: str | None, data: Path | None) -> Iterat
 
 
 @contextmanager
-def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["Place"]:
+def _open_store(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator[Place]:
     from common.domain.tracing import called_by
     from dts_tools.cli.connection import current_caller, open_tasks, refuse_project
     from stage5_ops.access.tokens.places import ApiTokens

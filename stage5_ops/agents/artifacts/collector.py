@@ -119,7 +119,7 @@ class Collector:
             raise _NotKeptError(Skip.TOO_MANY)
         try:
             digest = self._spool(handle, seen)
-        except (OSError, _NotKeptError):
+        except OSError, _NotKeptError:
             self._writer.truncate(start)
             raise
         self._list_bytes += entry

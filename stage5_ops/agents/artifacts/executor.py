@@ -29,14 +29,14 @@ def has_artifacts(task: Task) -> bool:
     try:
         with os.scandir(task.spec.env[VARIABLE]) as entries:
             return any(entries)
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return False
 
 
 def _has_value(task: Task) -> bool:
     try:
         return os.lstat(task.spec.env["TASK_RETURN"]).st_size > 0
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return False
 
 

@@ -43,7 +43,7 @@ class ArtifactSpool:
         """Set when an attempt adds its file to `waiting`."""
 
     @contextmanager
-    def writing(self) -> Iterator["SpoolWriter"]:
+    def writing(self) -> Iterator[SpoolWriter]:
         """Yield a writer for one attempt. Its file is deleted unless `finish` is called."""
         path = self._folder() / uuid.uuid4().hex
         unfinished = path.with_suffix(UNFINISHED)
@@ -189,7 +189,7 @@ def read_list(path: Path) -> tuple[ListRequest, dict[int, int]]:
         text, _, holes = file.read(end - size).partition(b"\n")
     try:
         listed, moved = ListRequest.model_validate_json(text), dict(json.loads(holes or b"[]"))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         raise DamagedSpoolError("its list of files can't be read") from None
     for start in moved:
         with _moved_file(path, start).open("rb") as file:

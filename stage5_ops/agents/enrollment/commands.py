@@ -287,7 +287,7 @@ SUBCOMMANDS = {"agent": [token, tokens, revoke_token, label, revoke]}
 
 
 @contextmanager
-def open_enrollment(redis_url: str | None, data: Path | None) -> Iterator["EnrollmentApi"]:
+def open_enrollment(redis_url: str | None, data: Path | None) -> Iterator[EnrollmentApi]:
     """Yield the server of the options, the settings or the login; else that of the default data directory."""
     from common.clock import SystemClock
     from common.domain.tracing import called_by

@@ -120,5 +120,5 @@ def _identity(record: Any) -> Identity | None:
         labels, revoked_at = dict(json.loads(stored["labels"])), stored.get("revokedAt", "")
         joined = stored["joinedAt"], revoked_at, stored["token"]
         return Identity(stored["agent"], labels, bool(revoked_at), *joined)
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None

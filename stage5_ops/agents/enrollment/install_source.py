@@ -44,7 +44,7 @@ def install_source(recorded: str, host: str) -> InstallSource:
         user = f"{url.username}@" if url.scheme == "ssh" and url.username else ""
         address = f"{url.scheme}://{user}{url.netloc.rpartition('@')[2]}{url.path}"
         return InstallSource(shlex.quote(f"{vcs['vcs']}+{address}@{vcs['commit_id']}"))
-    except (ValueError, KeyError, OSError):
+    except ValueError, KeyError, OSError:
         return UNKNOWN
 
 

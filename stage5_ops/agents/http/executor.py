@@ -83,7 +83,7 @@ class HttpExecutor:
             uid = context.user.uid if context.user else os.geteuid()
             try:
                 report = launcher.reports.validate_json(read_written(directory / REPORT_FILE, uid, _LARGEST_REPORT))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return _interrupted(result)
             return _explained(result, report, task.spec)
 

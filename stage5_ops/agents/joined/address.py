@@ -67,7 +67,7 @@ class ServerAddress:
         context = unverified_context()
         with contextlib.closing(connect([self._route(context, environ)], timeout)[1]) as http:
             line: Any = http.sock
-            chain = [certificate.public_bytes() for certificate in line._sslobj.get_unverified_chain() or ()]  # noqa: SLF001  public only from Python 3.13 on
+            chain = list(map(ssl.DER_cert_to_PEM_cert, line.get_unverified_chain()))
         for pem in chain:
             if f"sha256:{hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()}" == fingerprint:
                 return str(pem)

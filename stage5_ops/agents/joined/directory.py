@@ -58,7 +58,7 @@ class AgentDirectory:
             found = Membership(saved["url"], saved["agent"], saved.get("ca", ""), saved.get("slots"))
             if all(isinstance(value, str) for value in (found.url, found.agent, found.ca)):
                 return found
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             pass
         raise BadSetting(f"{file} is damaged; delete it, and run `dts agent join` again")
 

@@ -108,7 +108,7 @@ class Routes:
             kept = [route for route in self._routes if new.pop(route.name, None)]
             self._routes = [*kept, *new.values()]
 
-    def connect(self, user: "HttpConnection", timeout: float) -> tuple[Peer, HTTPConnection]:
+    def connect(self, user: HttpConnection, timeout: float) -> tuple[Peer, HTTPConnection]:
         """Connect to the first server that can be reached; see the function `connect`."""
         routes = self._routes
         chosen, http = connect(routes, timeout)

@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from common.clock import Clock
 from common.domain.errors import BadSetting, Unavailable
@@ -23,8 +22,6 @@ log = logging.getLogger("dts.join")
 
 NEXT_AFTER = 3.0
 """After so many seconds without a connection, the next server is asked for the CA."""
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,12 +72,12 @@ class Enrollment:
                 log.debug("trying the next server: %s", error)
         return addresses[-1].fetch_ca(fingerprint, self.environ)
 
-    def _patiently(self, request: Callable[[], T]) -> T:
+    def _patiently[T](self, request: Callable[[], T]) -> T:
         backoff, logged = Backoff(self.clock), ""
         while True:
             try:
                 return request()
-            except (Untrusted, WrongServer):
+            except Untrusted, WrongServer:
                 raise
             except Unavailable as error:
                 if not self.waits:

@@ -4,7 +4,6 @@ import contextlib
 import logging
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.batches import batches
@@ -31,8 +30,6 @@ LARGEST, SMALLEST = 786_432, 12_288
 """The size of a request in bytes: at first, which is below nginx's limit, and at least, after a proxy refused some."""
 WIDEST = 6
 """How many bytes of JSON a character of output can take."""
-
-C = TypeVar("C", bound=Chunk)
 
 
 class GatewayReport:
@@ -192,6 +189,6 @@ def _merged(chunks: Iterable[LogChunk]) -> list[LogChunk]:
     return [replace(run[0], text="".join(chunk.text for chunk in run)) for run in runs]
 
 
-def _batches(items: Iterable[C], largest: int) -> Iterator[list[C]]:
+def _batches[C: Chunk](items: Iterable[C], largest: int) -> Iterator[list[C]]:
     """Group items into lists of at most `largest` bytes of JSON, unless one item alone is larger."""
     return split_batches(items, lambda item: len(item.encode()), largest, MAX_BATCH)

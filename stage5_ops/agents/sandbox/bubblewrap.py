@@ -91,7 +91,7 @@ class Bubblewrap:
         with closing(prepared):
             return prepared.explain(run_process(prepared.command, cancelled, output, process_groups, prepared.start))
 
-    def prepare(self, command: Command) -> "_Prepared | Result":
+    def prepare(self, command: Command) -> _Prepared | Result:
         with ExitStack() as files:
             try:
                 mounts = self.mounts(command.user, command.paths)

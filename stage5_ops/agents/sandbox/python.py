@@ -45,7 +45,7 @@ def find_installation(context: ExecutorContext) -> Installation:
             finally:
                 process.kill()
         executable, prefixes, searched, user_base = json.loads(answer.strip().rpartition(b"\n")[2])
-    except (FileNotFoundError, NotADirectoryError, PermissionError, ValueError):
+    except FileNotFoundError, NotADirectoryError, PermissionError, ValueError:
         return Installation(context.python)
     except subprocess.TimeoutExpired:
         raise TimeoutError(0, "Python does not start", context.python) from None

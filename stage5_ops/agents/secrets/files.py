@@ -58,7 +58,7 @@ def _new_directory(parent: Path) -> tuple[Path, int]:
         directory = Path(tempfile.mkdtemp(prefix=PREFIX, dir=parent))
         try:
             lock = lock_directory(directory)
-        except (BlockingIOError, FileNotFoundError):
+        except BlockingIOError, FileNotFoundError:
             # An agent that is starting took it for an abandoned one.
             continue
         except OSError:

@@ -1,9 +1,7 @@
 """The JSON objects that the operations on lost agents return, and the REST API sends."""
 
 from collections.abc import Mapping
-from typing import Any, NotRequired
-
-from typing_extensions import TypedDict
+from typing import Any, NotRequired, TypedDict
 
 
 class WaitingTask(TypedDict):

@@ -69,7 +69,7 @@ class Account:
         quiet: dict[str, Any] = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.DEVNULL)
         try:
             process = self.popen(argv, cwd="/", env={}, start_new_session=True, **quiet)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return False
         try:
             return process.wait(ANSWER_WITHIN) == 0
@@ -86,7 +86,7 @@ class Account:
         try:
             ends = {Path(directory), Path(directory).resolve()}
             return all(self._may_search(step.stat()) for end in ends for step in (end, *end.parents))
-        except (OSError, ValueError, RuntimeError):
+        except OSError, ValueError, RuntimeError:
             return False
 
     def give(self, directory: str | Path) -> None:

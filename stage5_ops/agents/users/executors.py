@@ -59,7 +59,7 @@ class UserExecutors:
         self._made: dict[str, Executor] = {}
         self._lock = threading.Lock()
 
-    def with_context(self, context: ExecutorContext) -> "UserExecutors":
+    def with_context(self, context: ExecutorContext) -> UserExecutors:
         """Return new executors for the same user."""
         return UserExecutors(self._account, self._loaded, context, python_is_set=self._python_is_set)
 

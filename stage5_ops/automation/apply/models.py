@@ -1,9 +1,8 @@
 """The request and the answers of `apply`."""
 
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, Self, TypedDict
 
 from pydantic import Field, GetPydanticSchema, model_validator
-from typing_extensions import TypedDict
 
 from common.service.diff import FieldChange
 from dts_client.apply_types import Effective

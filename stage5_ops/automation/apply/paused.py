@@ -61,7 +61,10 @@ def _owner(definition: Definition) -> str:
 
 def _leaving(plan: Plan, stored: Mapping[Key, Stored]) -> list[str]:
     """Return the jobs and schedules that the plan deletes, and the schedules that get a job and so share its pauses."""
-    deleted = {(change.step["kind"], change.step["id"]) for change in plan.changes if change.action == "delete"}
+    # A renamed job leaves its pauses to the new one.
+    deleted = {
+        (step["kind"], step["id"]) for step in plan.steps if step["definition"] is None and "renamedTo" not in step
+    }
     # A job and a schedule with the same id share their pauses.
     kept = {name for kind, name in stored.keys() - deleted if kind in ("job", "schedule")}
     names = [name for kind, name in deleted if kind in ("job", "schedule") and name not in kept]

@@ -3,8 +3,9 @@
 import hashlib
 import json
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 
 from common.domain.errors import Rejected
 from common.domain.tracing import caller
@@ -106,11 +107,13 @@ def make_plan(
             _compare(plan, definition, old, source.mark(definition.file))
         except Rejected as error:
             plan.errors.append(definition.error(str(error)))
+    renamed = _remove_former_jobs(plan, request, wanted, stored)
     gone = [
         old
         for key, old in stored.items()
-        if key not in wanted and key[1] not in doubtful and source.owns(old["source"])
+        if key not in wanted and key not in renamed and key[1] not in doubtful and source.owns(old["source"])
     ]
+    plan.errors += _misspelled_former_jobs(wanted, stored, gone)
     plan.removed = [(old["kind"], old["id"]) for old in gone]
     gone = _in_projects_of_files(plan, gone, wanted)
     if request.prune:
@@ -121,6 +124,47 @@ def make_plan(
     _rank_by_names(plan.steps, stored)
     plan.changes.sort(key=lambda change: (change.step["rank"], change.step["kind"], change.step["id"]))
     return plan
+
+
+def _remove_former_jobs(
+    plan: Plan, request: ApplyRequest, wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored]
+) -> set[Key]:
+    """Add the deletion of each job that another one names in `formerly`, also without --prune. Returns those jobs."""
+    named: dict[Key, str] = {}
+    for definition in wanted.values():
+        former = definition.model.formerly if isinstance(definition.model, Job) else None
+        if not former or former == definition.id:
+            continue
+        key = "job", former
+        old = stored.get(key)
+        if key in wanted:
+            plan.errors.append(definition.error(f"formerly: the files still define the job {former}; remove it there"))
+        elif key in named:
+            plan.errors.append(definition.error(f"formerly: {named[key]} names {former} too; only one can replace it"))
+        elif old and not (Source.of(request).owns(old["source"]) or request.take_over):
+            owner = f"belongs to the source {old['source']}" if old["source"] else "was not made by `dts apply`"
+            plan.errors.append(definition.error(f"formerly: the job {former} {owner}. To replace it, add --take-over"))
+        elif old:
+            deletion = _deletion(old)
+            deletion.step["renamedTo"] = definition.id
+            plan.changes.append(deletion)
+        named[key] = definition.id
+    return set(named)
+
+
+def _misspelled_former_jobs(
+    wanted: Mapping[Key, Definition], stored: Mapping[Key, Stored], gone: Sequence[Stored]
+) -> Iterator[FileError]:
+    """Yield an error for each new job whose `formerly` names no job, but resembles one that has left the files."""
+    gone_jobs = [old["id"] for old in gone if old["kind"] == "job"]
+    for key, definition in wanted.items():
+        former = definition.model.formerly if isinstance(definition.model, Job) else None
+        is_unknown = key not in stored and ("job", former) not in stored
+        if former and is_unknown and (similar := get_close_matches(former, gone_jobs, n=1, cutoff=0.8)):
+            yield definition.error(
+                f"formerly: there is no job {former}. If you mean {similar[0]}, write that. "
+                f"Otherwise first run `dts job remove {similar[0]}`"
+            )
 
 
 def _in_projects_of_files(plan: Plan, gone: list[Stored], wanted: Mapping[Key, Definition]) -> list[Stored]:
@@ -219,7 +263,7 @@ def _deletion(old: Stored) -> Change:
 
 def related_ids(object_id: str, *definitions: Document) -> frozenset[str]:
     """Return the id of an object, and those of the jobs that its definitions name."""
-    return frozenset({object_id, *re.findall(r'"job": "([^"]+)"', json.dumps(definitions))})
+    return frozenset({object_id, *re.findall(r'"(?:job|formerly)": "([^"]+)"', json.dumps(definitions))})
 
 
 def _foreign(old: Stored) -> str:

@@ -17,7 +17,7 @@ class Source:
     paths: Collection[str] | None = None
 
     @classmethod
-    def of(cls, request: ApplyRequest) -> "Source":
+    def of(cls, request: ApplyRequest) -> Source:
         return cls(request.source, request.paths and frozenset(path.strip("/") for path in request.paths))
 
     def __str__(self) -> str:
@@ -36,7 +36,7 @@ class Source:
         name, slashes, path = mark.partition("//")
         return bool(slashes) and name == self.name and any(prefix in self.paths for prefix in _with_folders(path))
 
-    def overlaps(self, other: "Source") -> bool:
+    def overlaps(self, other: Source) -> bool:
         """Return whether both can own the same object."""
         return any(map(self.owns, other.marks)) or any(map(other.owns, self.marks))
 

@@ -2,20 +2,18 @@
 
 from typing import Annotated, Any, NotRequired, TypedDict
 
-from typing_extensions import TypedDict as SchemaDict  # for OpenAPI: on Python 3.11, pydantic reads only this one
-
 from common.features.stage5.jobs.answers import ApprovalDocument, RunOrigin
 from dts_client.json_types import ApiField
 
 
-class ApprovalRefusal(SchemaDict):
+class ApprovalRefusal(TypedDict):
     """Why the caller can't decide: the code and detail of the problem that it would get."""
 
     code: str
     detail: str
 
 
-class NeededOutput(SchemaDict):
+class NeededOutput(TypedDict):
     """The end of the output of a task that a request needs. `text` is null if it can't be read now."""
 
     name: str

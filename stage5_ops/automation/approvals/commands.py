@@ -76,7 +76,7 @@ def reject(ctx: click.Context, /, run_id: str, **options: Any) -> None:
         _decide(api, "reject", run_id, options)
 
 
-def _decide(api: "ApprovalApi", verb: str, run_id: str, options: dict[str, Any]) -> None:
+def _decide(api: ApprovalApi, verb: str, run_id: str, options: dict[str, Any]) -> None:
     from dts_tools.cli.run_names import run_to_change, run_to_read, tasks_of
     from stage5_ops.automation.approvals.terminal import print_request
 

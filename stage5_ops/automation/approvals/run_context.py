@@ -5,15 +5,16 @@ from collections.abc import Iterator, Sequence
 from common.domain.errors import CorruptTask, Unavailable
 from common.domain.status import Status
 from common.domain.task import Task
-from common.features.stage5.run_warnings import decode_warnings
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.answers import StepDocument
 from common.features.workflows.operations import task_documents
 from common.features.workflows.steps import label
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
-from dts_client.status import warning_documents
+from common.text.phrases import phrase
+from dts_client.status import RunWarning, warning_documents
 from stage5_ops.automation.approvals.answers import NeededOutput, RunContext
+from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_runs
@@ -29,25 +30,38 @@ def run_context(store: TaskStore, members: Sequence[Task]) -> RunContext:
     """Return the `warnings`, `decisions` and `outputs` for the tasks of a request. Raises Unavailable."""
     runs = list(_runs_around(store, members[0]))
     if not runs:
-        (stored,) = read_runs(store, [RunRef("task", members[0].task_id)], StoredRun.repeats_json, strict=False)
+        insisting = _insisting(store, [RunRef("task", members[0].task_id)])
         return {
-            "warnings": warning_documents(members[0].warnings + decode_warnings(stored.repeats_json)),
+            "warnings": warning_documents((*members[0].warnings, *insisting)),
             "decisions": decisions_in(store.history(members[0].task_id)),
             "outputs": [],
             "outputsNotShown": 0,
         }
-    warnings = dict.fromkeys(
-        warning for run in runs for warning in run.warnings(store.members(run)) + decode_warnings(run.repeats_json)
-    )
+    warnings = dict.fromkeys(warning for run in runs for warning in run.warnings(store.members(run)))
+    insisting = _insisting(store, [RunRef("workflow", run.workflow_id) for run in runs])
     needed = _needed(
         store, runs[0], {need for task in members for need in task.spec.needs} - {task.task_id for task in members}
     )
     return {
-        "warnings": warning_documents(tuple(warnings)),
+        "warnings": warning_documents((*warnings, *insisting)),
         "decisions": runs[-1].decisions,
         "outputs": [_output(store, task) for task in needed[:MOST_OUTPUTS]],
         "outputsNotShown": len(needed[MOST_OUTPUTS:]),
     }
+
+
+def _insisting(store: TaskStore, refs: Sequence[RunRef]) -> Iterator[RunWarning]:
+    """Yield a warning for each of these runs that has passed the gate only because somebody insisted."""
+    for ref, run in zip(refs, read_runs(store, refs, StoredRun.insisted_by, strict=False), strict=True):
+        if not run.insisted_by:
+            continue
+        state = OpenWorkStore(store).of_runs([ref]).get(ref)
+        if state and (done := state["doneBy"]):
+            english = "this run does the work of {} again, because {} has insisted"
+            yield RunWarning("again", phrase("once.insisted", english, done["name"], run.insisted_by))
+        else:
+            english = "this run may do its work a second time, because {} has insisted"
+            yield RunWarning("again", phrase("once.insisted-unsure", english, run.insisted_by))
 
 
 def _runs_around(store: TaskStore, task: Task | None) -> Iterator[StoredWorkflow]:
@@ -82,7 +96,7 @@ def _output(store: TaskStore, task: StepDocument) -> NeededOutput:
     unread = NeededOutput(name=task["name"], taskId=task["taskId"], status=task["status"], text=None, truncated=False)
     try:
         page = store.read_log(task["taskId"], task["attempt"], -TAIL, TAIL).read_as("")
-    except (Unavailable, CorruptTask):
+    except Unavailable, CorruptTask:
         # An archive that is away must not prevent a decision.
         return unread
     return unread | {"text": plain_text(page.text), "truncated": bool(page.offset or page.lost)}

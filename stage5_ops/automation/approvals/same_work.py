@@ -77,7 +77,7 @@ def _inputs_digest(store: TaskStore, task: Task) -> str:
         for reference in references_of(step.plan):
             try:
                 inputs.append(values.resolve(step, reference).value)
-            except (InvalidWorkflow, BadValue, Unavailable):
+            except InvalidWorkflow, BadValue, Unavailable:
                 # An unknown value equals no earlier one.
                 inputs.append({"unknown at": approval_of(task)["askedAt"]})
     return hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()[:32]

@@ -249,7 +249,7 @@ def delete(ctx: click.Context, name: str, as_json: bool) -> None:
 COMMANDS = [calendar]
 
 
-def _source(given: dict[str, Any]) -> Callable[["Calendar"], "Imported"]:
+def _source(given: dict[str, Any]) -> Callable[[Calendar], Imported]:
     """Check the options of `import`. Returns a function that imports the days for the existing calendar."""
     from stage5_ops.automation.calendars.editing import changed
     from stage5_ops.automation.calendars.sources.countries import Country, import_country
@@ -295,13 +295,13 @@ def _given_twice(marks: Sequence[tuple[str, list[date], str]]) -> date | None:
     return next((day for mark, days, _ in marks for day in days if first.setdefault(day, mark) != mark), None)
 
 
-def _print_yaml(name: str, definition: "Calendar") -> None:
+def _print_yaml(name: str, definition: Calendar) -> None:
     from common.text.yaml_files import yaml_text
 
     click.echo(many_lines(yaml_text([{"calendarId": name} | definition.document()])), nl=False)
 
 
-def _print_stored(old: "CalendarShown | None", new: "CalendarShown", *, as_json: bool) -> None:
+def _print_stored(old: CalendarShown | None, new: CalendarShown, *, as_json: bool) -> None:
     from stage5_ops.automation.calendars.terminal import print_warnings
 
     if as_json:

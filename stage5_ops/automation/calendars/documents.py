@@ -1,8 +1,6 @@
 """The JSON objects that the operations on calendars return, and the REST API sends."""
 
-from typing import NotRequired
-
-from typing_extensions import TypedDict
+from typing import NotRequired, TypedDict
 
 from stage5_ops.automation.calendars.model import Weekday
 

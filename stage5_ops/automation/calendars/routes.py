@@ -1,7 +1,8 @@
 """Calendars in the REST API."""
 
+from typing import TypedDict
+
 from pydantic import BaseModel, ConfigDict, Field
-from typing_extensions import TypedDict
 
 from common.domain.rights import Role
 from common.domain.status import Answer

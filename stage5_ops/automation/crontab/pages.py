@@ -37,7 +37,7 @@ def submit(visit: PageRequest) -> Response:
         return _form(visit, pasted, 422, visit.words("crontab.choose-project", prefix=visit.prefix))
     except Rejected as error:
         return _form(visit, pasted, 422, str(error))
-    except (Unanswered, Unavailable):
+    except Unanswered, Unavailable:
         return _form(visit, pasted, 503, visit.words("crontab.unanswered"))
     if confirmed and preview.writes:
         return _form(visit, pasted, 409, visit.words("crontab.changed"), preview)

@@ -35,7 +35,7 @@ class Proof(NamedTuple):
     digest: str
 
     @classmethod
-    def of(cls, secret: str) -> "Proof | None":
+    def of(cls, secret: str) -> Proof | None:
         """Return None if the secret does not have the form of an attempt's token."""
         found = _SECRET.fullmatch(secret)
         if not found:

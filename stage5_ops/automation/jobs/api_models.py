@@ -91,10 +91,6 @@ class JobRunStarted(ApiModel):
     status: Status
     warning: str | None = None
     """Why no agent can run the task now."""
-    warnings: list[str] | None = None
-    """The work that it repeats, in the job, its steps or its followers. Each names the earlier run."""
-    note: str | None = None
-    """Says if a schedule will ask for the same work later."""
     each: dict[str, EachAgent] | None = None
     """For tasks of a workflow with `onEach`."""
     existed: bool | None = None
@@ -173,6 +169,7 @@ class JobShown(JobFields):
     effective: EffectiveValues | None = None
     one_at_a_time: bool | None = None
     repair: Literal["last", "all"] | None = None
+    formerly: str | None = None
     any_input: bool = False
     keep: str | None = None
     runs: list[JobRunShown]

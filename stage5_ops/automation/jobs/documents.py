@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Annotated, Any, NotRequired, TypedDict
 
-from common.features.stage5.jobs.repeat import Repeat
 from common.features.stage5.teams.projects import InProject
 from dts_client.json_types import ApiField
 from dts_client.run_names import RunId
@@ -73,7 +72,7 @@ class SkippedStart(TypedDict):
     after: str
     reason: str
     otherRun: NotRequired[str]
-    """Only if its `once` was the cause: the run that has done the work or is doing it, like pay#4; or ''."""
+    """Only if the gate has refused it: the run that has done the work or is doing it, like pay#4; or ''."""
 
 
 class JobDocument(JobBase, JobParameters):
@@ -115,9 +114,6 @@ class Started(RunId):
     warning: NotRequired[str]
     paused: NotRequired[str]
     """The warning that the job is paused. The REST API appends it to `warning`."""
-    repeats: NotRequired[list[Repeat]]
-    note: NotRequired[str]
-    """That a schedule will ask for the same work later. It is no warning, and the run does not store it."""
     each: NotRequired[Mapping[str, Any]]
 
 

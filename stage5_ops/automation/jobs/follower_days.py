@@ -1,17 +1,17 @@
 """Finds followers that get no day from the job before them, or count `today` in another time zone."""
 
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from common.features.admission.mistake import Advice, Mistake
-from common.features.schedules.runs import SCHEDULED_AT
-from common.features.schedules.timetable import load_zone
 from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
 from common.features.stage5.run_warnings import OTHER_DAY, day_advice, other_day
 from common.text.phrases import phrase
 from dts_client.local_zone import zone_offsets
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.open_work.rules.definitions import Sources, make_rule
+from stage5_ops.automation.open_work.rules.periods import DayCount, day_at, items_of, shifts_in
+from stage5_ops.automation.open_work.rules.rule import Rule
 
 Definitions = Callable[[str], Mapping[str, Any] | None]
 """Returns the definition of the job with an id, or None."""
@@ -40,9 +40,9 @@ def day_warnings(
 ) -> Iterator[dict[str, str]]:
     """Yield the warnings of a follower's run. The run before it ended at `time`, and had the parameters `followed`."""
     for day in _days_in_utc(job, given, definitions):
-        shift = timedelta(RELATIVE_DAYS[day["word"]])
-        own = str(datetime.fromtimestamp(time, UTC).date() + shift)
-        other = str(datetime.fromtimestamp(time, load_zone(day["zone"]).info).date() + shift)
+        (shift,) = shifts_in(day["word"])
+        own = str(day_at(time, [DayCount("UTC", shift)]))
+        other = str(day_at(time, [DayCount(day["zone"], shift)]))
         if own not in (other, followed.get(day["source"])):
             record = {"kind": OTHER_DAY, **day, "own": own, "other": other}
             yield record | {"message": other_day(record)}
@@ -55,22 +55,22 @@ def _misses_failed_days(job: Job, definitions: Definitions) -> bool:
     references = job.after.references.values()
     # Its work is then a batch or a version, which does not exist until the job before it has succeeded.
     gets_new_values = any(reference.task or not (leader or {}).get("schedule") for reference in references)
-    return not gets_new_values and not _may_count_days(job.after.job, definitions, set())
+    return not gets_new_values and not _may_count_days(job.after.job, definitions)
 
 
-def _may_count_days(job_id: str, definitions: Definitions, seen: set[str]) -> bool:
-    """Return False if the definitions show that only the last run of a job counts. `seen` ends a circle."""
-    if job_id in seen:
-        return False
-    seen.add(job_id)
-    job = definitions(job_id)
-    if job is None or job.get("repair"):
-        return job is None or job["repair"] == "all"
-    if any("date" in (parameter.get("type"), parameter.get("of")) for parameter in job.get("params", {}).values()):
-        return True
-    steps = (job.get("workflow") or {}).get("tasks", {}).values()
-    reads_time = SCHEDULED_AT in str([job.get("task"), *steps])
-    return reads_time or any(_may_count_days(step["job"], definitions, seen) for step in steps if step.get("job"))
+def _may_count_days(job_id: str, definitions: Definitions) -> bool:
+    """Return False if the definitions show that only the last run of a job counts."""
+    rules: dict[str, Rule] = {}
+
+    def rule_of(name: str) -> Rule:
+        if name not in rules:
+            job = definitions(name) or {"repair": "all"}
+            # A separate schedule may move any date, and any files may read the time. The first entry ends a circle.
+            rules[name] = Rule(job_id=name, kind="job", moved=tuple(job.get("params", ())))
+            rules[name] = make_rule(rules[name], job, (), Sources(definitions, rule_of, lambda _: True, now=0))
+        return rules[name]
+
+    return rule_of(job_id).is_dated
 
 
 def _days_in_utc(job: Job, given: Mapping[str, Any], definitions: Definitions) -> Iterator[dict[str, str]]:
@@ -78,18 +78,14 @@ def _days_in_utc(job: Job, given: Mapping[str, Any], definitions: Definitions) -
     if not job.after or job.timezone or job.schedule_zone != "UTC":
         return
     for name, parameter in job.params.items():
-        word = _relative_day(given.get(name, parameter.default)) if parameter.kind == "date" else ""
+        items = items_of(given.get(name, parameter.default)) if parameter.kind == "date" else []
+        word = next((word for word in RELATIVE_DAYS if word in items), "")
         if not word:
             continue
         leader, zone = _nearest_zone(job.after.job, definitions)
         if any(zone_offsets(zone)):
             source = _date_to_pass(name, definitions(job.after.job) or {}) if parameter.type == "date" else ""
             yield {"param": name, "word": word, "job": leader, "zone": zone, "source": source}
-
-
-def _relative_day(value: object) -> str:
-    items = value if isinstance(value, list | tuple) else [value]
-    return next((word for word in RELATIVE_DAYS if word in items), "")
 
 
 def _nearest_zone(job_id: str, definitions: Definitions) -> tuple[str, str]:

@@ -69,7 +69,7 @@ def mistakes_among_jobs(definition: Job | Schedule, definitions: Definitions) ->
     if isinstance(definition, Job):
         yield from day_mistakes(definition, definitions)
     elif definition.job and (job := definitions(definition.job)):
-        yield from once_mistakes(("job",), Job.of(job), definition)
+        yield from once_mistakes(("job",), Job.of(job), definition, definition.params)
     yield from rollback_mistakes(definition, definitions)
 
 
@@ -92,7 +92,7 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
     yield from (mistake for mistake in of_tasks if not _REFERENCE.fullmatch(mistake.written))
     if definition.schedule:
         yield from schedule_mistakes(("schedule",), definition.schedule)
-        yield from once_mistakes(("once",), definition, definition.schedule)
+        yield from once_mistakes(("once",), definition, definition.schedule, definition.schedule.params)
     for name, parameter in parameters.items():
         yield from label_mistakes(("params", name, "labels"), parameter.labels)
     if after := definition.after:

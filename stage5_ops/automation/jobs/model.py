@@ -143,6 +143,9 @@ class Job(BaseModel):
     once: list[str] | None = Field(
         None, max_length=MAX_PARAMETERS, description="only one run may succeed for the same values of these parameters"
     )
+    formerly: JobId | None = Field(
+        None, description="its earlier id; it replaces that job, and keeps its done and open days and its pauses"
+    )
     any_input: bool = Field(False, description="as a step, it accepts the results of any task, also of untrusted ones")
     keep: str | None = Field(
         None, max_length=50, description="how long the archive keeps its runs, like 30d; the last ten always stay"
@@ -343,11 +346,6 @@ class Job(BaseModel):
     def schedule_zone(self) -> str:
         """The time zone of its own schedule, or UTC."""
         return self.schedule.timezone if self.schedule else "UTC"
-
-    @property
-    def zone_of_steps(self) -> str:
-        """The time zone in which the steps of a manual run count `today`: the same as in a scheduled run, if any."""
-        return self.schedule.timezone if self.schedule else ""
 
     @classmethod
     def parse(cls, raw: bytes | str) -> Self:

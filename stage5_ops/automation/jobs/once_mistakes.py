@@ -1,17 +1,25 @@
 """Finds a schedule whose job would skip all its runs after the first, because of `once`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from common.features.admission.mistake import Mistake, Path
-from common.features.schedules.schedule import Schedule
+from common.features.schedules.timetable import Timetable
 from common.text.phrases import phrase
-from stage5_ops.automation.jobs.model import Job, JobSchedule
-from stage5_ops.automation.jobs.schedule_days import moving_dates
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.open_work.rules.periods import shifts_in
 
 
-def once_mistakes(path: Path, job: Job, schedule: Schedule | JobSchedule) -> Iterator[Mistake]:
-    """Yield that mistake at `path`. A schedule with an end may be meant to try until one run succeeds."""
-    if job.once and not schedule.end and moving_dates(job, schedule.params).keys().isdisjoint(job.once):
+def once_mistakes(path: Path, job: Job, timetable: Timetable, given: Mapping[str, object]) -> Iterator[Mistake]:
+    """Yield that mistake at `path`, for a schedule that gives the job these values."""
+    dates = {name: parameter.default for name, parameter in job.params.items() if parameter.kind == "date"}
+    moving = [name for name, default in dates.items() if shifts_in(given.get(name, default))]
+    if not job.once or set(moving).intersection(job.once):
+        return
+    if moving:
+        english = "`once` lacks the schedule's date {}, so every day after the first is skipped. Write `once: [{}]`"
+        yield Mistake(path, path[-1], phrase("work.once-date", english, moving[0], ", ".join([moving[0], *job.once])))
+    # A schedule with an end may be meant to try until one run succeeds.
+    elif not timetable.end:
         english = (
             "`once` names no date that the schedule moves, so it succeeds only once and then skips every run. "
             "Add a parameter with `type: date` and `today` or `yesterday` to `once`"

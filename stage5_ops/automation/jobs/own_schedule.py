@@ -46,6 +46,10 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
     (stored,) = store.schedules([job_id])
     if stored and keeps_pause(old, new):
         schedule = schedule.model_copy(update={"paused": stored.paused})
+    elif not stored and new.formerly and _paused(new) is None:
+        (former,) = store.schedules([new.formerly])
+        if former and former.owned_by_job:
+            schedule = schedule.model_copy(update={"paused": former.paused})
     try:
         schedule = with_calendar(store, schedule)
     except InvalidSchedule as error:

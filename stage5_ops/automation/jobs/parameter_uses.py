@@ -1,10 +1,9 @@
 """{from: NAME} in the tasks of a job: where it may be written, and how a run fills it in."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, TypedDict
 
 from pydantic import Field, PlainSerializer, TypeAdapter, ValidationError, ValidatorFunctionWrapHandler, WrapValidator
-from typing_extensions import TypedDict
 
 from common.domain.parsing.names import EnvName, LabelName, LabelValue
 from common.domain.parsing.validation import BadField, checking

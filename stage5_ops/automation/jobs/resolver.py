@@ -12,11 +12,10 @@ from common.domain.task import Submission
 from common.features.admission.mistake import Mistake
 from common.features.admission.refusal import refuse
 from common.features.admission.work import Way
-from common.features.schedules.runs import BACKFILL, MANUAL, PendingRun
+from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import Jobs as ScheduleJobs
 from common.features.stage5.teams.store import read_projects
-from common.features.stage5.teams.stored_run import StoredRun
 from common.features.stage5.trust import Trust
 from common.features.workflows.admission import admit_run
 from common.features.workflows.rollbacks import unclear_rollbacks
@@ -27,16 +26,18 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.status import Submitted
 from stage5_ops.automation.jobs.change_warnings import Changes
+from stage5_ops.automation.jobs.changes import refuse_lost_work
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.mistakes import mistakes_among_jobs
 from stage5_ops.automation.jobs.references.checks import ANY_TIME, stored_jobs
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
-from stage5_ops.automation.jobs.references.runs import ResolvedWorkflow, resolve_workflow, scheduled_run, with_time
-from stage5_ops.automation.jobs.repeats import NewRun, Repeats
+from stage5_ops.automation.jobs.references.runs import resolve_workflow, scheduled_run, with_time
 from stage5_ops.automation.jobs.runs import RunRequest, build_run, with_receivers
-from stage5_ops.automation.jobs.schedule_days import ONE, ScheduleDays
 from stage5_ops.automation.jobs.starting import NO_FOLLOWERS
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.open_work.rules.pieces import Moment
+from stage5_ops.automation.open_work.starts import WorkStart, with_piece
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.base.store.runs import read_workflows
 
 JOB_CHANGES = 10
@@ -61,25 +62,6 @@ def scheduled_time(store: TaskStore, run_id: str) -> ScheduledTime | None:
     return ScheduledTime(found[1], PendingRun.parse(found[2]), stored.schedule.timezone if stored else "")
 
 
-def new_run_of(run: Submission | Workflow, time: float, timezone: str = "") -> NewRun:
-    """Return a run that was built, as the check of repeats needs it."""
-    if job := run.job_run:
-        return NewRun(job.job_id, job.params, time, timezone=timezone)
-    return NewRun("", {}, time, steps=run.written.tasks if isinstance(run, ResolvedWorkflow) else {}, timezone=timezone)
-
-
-def new_scheduled_run_of(run: Submission | Workflow, schedule_id: str, turn: PendingRun, timezone: str) -> NewRun:
-    """Like `new_run_of`, for a run of a schedule."""
-    start = new_run_of(run, turn.time, timezone)
-    if turn.how == MANUAL:
-        return start
-    start = replace(start, is_only_time=run.start_fields.get(StoredRun.times_of_day.name) == ONE)
-    if turn.how == BACKFILL:
-        return replace(start, routine_of=schedule_id, is_backfill=True)
-    # Nobody reads the answer, and its followers are checked when they start.
-    return replace(start, routine_of=schedule_id, followers=())
-
-
 class Resolver(ScheduleJobs, WorkflowJobs):
     """Each call reads the jobs again."""
 
@@ -91,6 +73,7 @@ class Resolver(ScheduleJobs, WorkflowJobs):
         scheduled_run(lookup, schedule, schedule_id, ANY_TIME)
         if why := why_newly_empty(self._store, lookup, lookup, schedule_id, schedule):
             raise InvalidSchedule(why)
+        refuse_lost_work(Changes(self._store, {}, {schedule_id: schedule}), InvalidSchedule)
 
     def schedule_warnings(self, schedule_id: str, schedule: Schedule) -> list[str]:
         return [warning.message for warning in Changes(self._store, {}, {schedule_id: schedule}).warnings()]
@@ -101,12 +84,7 @@ class Resolver(ScheduleJobs, WorkflowJobs):
     def scheduled_run(
         self, schedule: Schedule, schedule_id: str, turn: PendingRun, trust: Trust
     ) -> Submission | Workflow:
-        lookup = stored_jobs(self._store)
-        run = scheduled_run(lookup, schedule, schedule_id, turn, trust)
-        run = ScheduleDays(self._store, lookup, schedule).marked(run, turn.time)
-        check = Repeats(self._store, lookup)
-        (repeats,) = check.of_new_runs([new_scheduled_run_of(run, schedule_id, turn, schedule.timezone)])
-        return check.recorded_in(run, repeats)
+        return scheduled_run(stored_jobs(self._store), schedule, schedule_id, turn, trust)
 
     def put_workflow(self, workflow_id: str, workflow: Workflow, by: str) -> Submitted:
         if digest := self._store.workflow_digest(workflow_id):
@@ -136,21 +114,27 @@ class Resolver(ScheduleJobs, WorkflowJobs):
         self, workflow_id: str, build: Callable[[RunRequest], Workflow], by: str, *, followers: bool = True
     ) -> Submitted:
         for _ in range(JOB_CHANGES):
-            resolved = build(RunRequest(workflow_id, by, self._store.now()))
-            has_work = resolved.job_run or StoredWorkflow.tracked.name in resolved.start_fields
-            scheduled = scheduled_time(self._store, workflow_id) if has_work else None
-            zone = resolved.start_fields.get(StoredWorkflow.timezone.name, "")
-            start = new_run_of(resolved, scheduled.turn.time if scheduled else 0, zone)
+            request = RunRequest(workflow_id, by, self._store.now())
+            resolved = build(request)
             if resolved.job_run and not followers:
                 resolved = resolved.as_run(replace(resolved.job_run, cause=NO_FOLLOWERS))
-                start = replace(start, followers=())
-            admitted = admit_run(self._store, resolved, Way.RUN)
-            check = Repeats(self._store)
-            (repeats,) = check.of_new_runs([start])
-            submitted = self._store.put_workflow(workflow_id, check.recorded_in(admitted, repeats), by)
+            admitted = self._with_piece(admit_run(self._store, resolved, Way.RUN), request)
+            submitted = self._store.put_workflow(workflow_id, admitted, by)
             if submitted.answer is not Answer.STALE_STATE:
                 return submitted
         raise Unavailable("nothing was submitted, because a job of this workflow keeps changing; try again")
+
+    def _with_piece(self, run: Workflow, request: RunRequest) -> Workflow:
+        """Return the copy of a job's or schedule's run with its piece of work. Other workflows have none."""
+        has_work = run.job_run or StoredWorkflow.tracked.name in run.start_fields
+        scheduled = scheduled_time(self._store, request.run_id) if has_work else None
+        owner = run.job_run.job_id if run.job_run else scheduled and scheduled.schedule_id
+        if not owner:
+            return run
+        moment = Moment(request.time, run.start_fields.get(StoredWorkflow.timezone.name, ""))
+        if scheduled:
+            moment = Moment(scheduled.turn.time, scheduled.timezone, scheduled.turn.time, scheduled.schedule_id)
+        return with_piece(self._store, Updates(self._store).rule(owner), run, WorkStart("person", moment))
 
     def _resolved(self, workflow: Workflow, request: RunRequest) -> Workflow:
         return resolve_workflow(stored_jobs(self._store), workflow, request)
@@ -178,7 +162,7 @@ class Resolver(ScheduleJobs, WorkflowJobs):
         new = new.with_trust(revision.trust.also_by(stored.trust.written_by)).in_project(stored.project)
         scheduled = scheduled_time(self._store, stored.workflow_id)
         if not scheduled:
-            request = replace(request, timezone=revision.job.zone_of_steps)
+            request = replace(request, timezone=Updates(self._store).rule(run.job_id).zone_for(run.params))
             return self._resolved(with_receivers(new, revision.job), request)
         # It is still the run for that time, and the present receivers of its schedule get its result. Neither is taken
         # from the old run, whose revision somebody else may have written.

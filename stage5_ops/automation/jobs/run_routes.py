@@ -6,7 +6,6 @@ from contextlib import suppress
 from common.domain.errors import DtsError, InvalidTask, Unanswered, Unavailable
 from common.domain.status import Answer, Status
 from common.features.schedules.timetable import LARGEST
-from common.features.stage5.jobs.repeat import repeat_text
 from common.text.phrases import in_sequence, phrase
 from dts_client.run_names import NUMBER
 from stage4_api.api import problems
@@ -26,7 +25,7 @@ from stage5_ops.automation.jobs.starting import INVALID
 from stage5_ops.automation.jobs.values import message_of
 from stage5_ops.base.runs import RunRef
 
-_SHOWN = ("taskId", "workflowId", "warning", "note", "each")
+_SHOWN = ("taskId", "workflowId", "warning", "each")
 
 
 def run_job(context: Context, request: Request) -> Reply:
@@ -61,8 +60,6 @@ def run_job(context: Context, request: Request) -> Reply:
                 status = _status(context, run, seconds)
         headers["Preference-Applied"] = f"wait={seconds}"
     document = {name: value for name, value in started.items() if name in _SHOWN} | {"status": status}
-    if "repeats" in started:
-        document["warnings"] = list(map(repeat_text, started["repeats"]))
     if "paused" in started:
         document["warning"] = in_sequence(filter(None, [started.get("warning"), started["paused"]]))
     return Reply(document, 201, headers) if new else Reply(document | {"existed": True}, 200, headers)

@@ -3,16 +3,14 @@
 Values go into the environment and into keyword arguments, never into the text of a command or script.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic_core import to_json
 
 from common.domain.task import Submission, TaskSpec
 from common.domain.task_limits import CALL, MAX_CONTENT
-from common.features.schedules.timetable import load_zone
 from common.features.stage5.fields import shortest
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.job_run import JobRun
@@ -26,8 +24,7 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
 from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
-
-AnyRun = TypeVar("AnyRun", Submission, Workflow, Submission | Workflow)
+from stage5_ops.automation.open_work.rules.periods import DayCount, day_at
 
 _NO_NAME = TaskSpec.model_fields["name"].default
 
@@ -41,11 +38,17 @@ class Revision:
     job: Job
     trusted: bool = False
     written_by: str = ""
+    day_zone: str = field(default="", compare=False)
+    """The time zone of its separate schedules, if any."""
 
     @property
     def trust(self) -> Trust:
         """That of its runs, before their needs are considered (inputs.py)."""
         return Trust(self.trusted, ANY if self.job.any_input else FROM_TRUSTED).also_by([self.written_by])
+
+
+Lookup = Callable[[str], Revision | None]
+"""Returns the newest revision of a job, or None if there is no such job."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,8 +76,8 @@ class RunRequest:
 def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     """Return the task or workflow of a run, marked with its job in `job_run`. Raises InvalidParams."""
     job = revision.job
-    zone = load_zone(job.timezone or request.timezone or job.schedule_zone).info
-    today = datetime.fromtimestamp(request.time, zone).date()
+    default_zone = job.schedule.timezone if job.schedule else revision.day_zone
+    today = day_at(request.time, [DayCount(job.timezone or request.timezone or default_zone or "UTC")])
     known = {name: parameter for name, parameter in job.params.items() if name not in request.late}
     values = resolve_values(known, without_late(job.params, request.params, request.late), today, request.stored or ())
     run = JobRun(
@@ -115,7 +118,7 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     )
 
 
-def with_receivers(run: AnyRun, job: Job) -> AnyRun:
+def with_receivers[AnyRun: (Submission, Workflow, Submission | Workflow)](run: AnyRun, job: Job) -> AnyRun:
     """Return a run that no schedule has started. Without a `notify`, it gets that of its job's own schedule."""
     if run.notify or not (job.schedule and job.schedule.notify):
         return run

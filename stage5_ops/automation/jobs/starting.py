@@ -14,8 +14,7 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.work import Way
 from common.features.queries.documents import PlacementCheck, agent_documents
-from common.features.schedules.runs import PendingRun
-from common.features.stage5.jobs.repeat import Repeat, as_started
+from common.features.schedules.runs import PendingRun, run_fields
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
 from common.features.stage5.teams.scope import in_scope, scope
@@ -30,22 +29,21 @@ from stage5_ops.automation.jobs.documents import Started, started_document
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import circle_text
 from stage5_ops.automation.jobs.machines import Machine, Pins
-from stage5_ops.automation.jobs.once_advice import later_run_note
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import (
     Lookup,
     find,
     resolve_workflow,
-    step_day_of,
     with_time,
     with_untrusted_params,
 )
-from stage5_ops.automation.jobs.repeats import NewRun, Repeats
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run, with_receivers
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import message_of, read_params
-from stage5_ops.automation.open_work.store import PlannedRun
+from stage5_ops.automation.open_work.rules.pieces import Moment, Piece
+from stage5_ops.automation.open_work.starts import WorkStart, with_piece
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.base.project_refusals import foreign_job
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.base.store.runs import read_runs
@@ -97,8 +95,10 @@ class Cause:
     pins: Pins | None = None
     reuse: Callable[[Workflow], Workflow] | None = None
     """Replaces the steps that take their results from an earlier run."""
-    repeats: Sequence[Repeat] | None = None
-    """What the run repeats, if its plan has said that already."""
+    follows: WorkStart | None = None
+    """For a follower: what its work takes from the run that it follows."""
+    piece: Piece | None = None
+    """The work that a repair has chosen."""
 
 
 def run_id_of(job_id: str, request_id: str) -> str:
@@ -145,12 +145,6 @@ class JobStarter:
             if outcome["answer"] is not Answer.STALE_STATE:
                 return self._earlier(start.job_id, request) or outcome
         raise Unavailable(f"the job {start.job_id!r} was changed {TRIES} times while its run was started")
-
-    def has_started(self, start: Start) -> bool:
-        """Return whether a run has this `request_id`, so that the request would start no other."""
-        run_id = self._requested_id(start, self._project(start.job_id))
-        runs = read_runs(self._store, [RunRef(kind, run_id) for kind in KINDS], StoredRun.created_at)
-        return any(run.created_at for run in runs)
 
     def start_caused(self, start: Start, cause: Cause) -> Answer:
         """Start a child run or a follower, at most once for its cause. Raises Rejected if it may not run.
@@ -232,8 +226,9 @@ class JobStarter:
 
     def _create(self, revision: Revision, request: RunRequest, project: str, cause: Cause | None = None) -> Started:
         request = replace(request, params=read_params(revision.job.params, request.params))
-        if not cause:
-            request = replace(request, timezone=revision.job.zone_of_steps)
+        rule = Updates(self._store).rule(revision.job_id)
+        if not (request.timezone or (cause and cause.depth)):
+            request = replace(request, timezone=rule.zone_for(request.params))
         try:
             run = with_receivers(build_run(revision, request), revision.job)
         except InvalidParams as error:
@@ -242,26 +237,32 @@ class JobStarter:
         # The admission would refuse it too, but a form shows each problem at its field.
         if problems := agent_problems(self._store, run.job_run, run.project):
             return {"answer": INVALID, "problems": problems}
-        assert run.job_run  # noqa: S101 - it was built from a job
-        fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted)) if cause else ()
-        others = self._jobs(cause)
-        check = Repeats(self._store, lambda job_id: revision if job_id == revision.job_id else others(job_id))
-        repeats = _repeats(check, revision.job_id, replace(request, params=run.job_run.params), cause)
-        if fields := fields + (() if request.followers else NO_FOLLOWERS):
-            run = run.as_run(replace(run.job_run, cause=fields))
+        run = admit_run(self._store, self._completed(run, revision, request, cause), Way.RUN)
+        # The machines of a rollout share the work of the run around them.
+        if not (cause and cause.machine):
+            run = with_piece(self._store, rule, run, _work_start(request, cause))
         if isinstance(run, Workflow):
-            run = admit_run(self._store, self._resolved(run, revision, request, cause), Way.RUN)
-            stored = self._store.put_workflow(request.run_id, check.recorded_in(run, repeats), request.started_by)
+            stored = self._store.put_workflow(request.run_id, run, request.started_by)
         else:
-            run = admit_run(self._store, run, Way.RUN)
-            (stored,) = self._store.submit([check.recorded_in(run, repeats)], request.started_by, self._ids)
+            (stored,) = self._store.submit([run], request.started_by, self._ids)
         answer = stored.answer
         if answer is Answer.OK:
-            started = self._started(run, request.run_id, repeats)
-            return started if cause else self._with_note(started, run, revision)
+            return self._started(run, request.run_id)
         # Only `_earlier` can tell whether what has this id is a run of this job.
         answer = Answer.CONFLICT if answer is Answer.SAME else answer
         return {"answer": answer, "quota": stored.reason} if stored.reason else {"answer": answer}
+
+    def _completed(
+        self, run: Submission | Workflow, revision: Revision, request: RunRequest, cause: Cause | None
+    ) -> Submission | Workflow:
+        """Return a run with the fields of its cause, and with runs in place of the names of jobs."""
+        assert run.job_run  # noqa: S101 - it was built from a job
+        fields = (*cause.fields, StoredRun.untrusted_params.name, " ".join(cause.untrusted)) if cause else ()
+        if fields := fields + (() if request.followers else NO_FOLLOWERS):
+            run = run.as_run(replace(run.job_run, cause=fields))
+        if isinstance(run, Workflow):
+            return self._resolved(run, revision, request, cause)
+        return run.model_copy(update=run_fields(run, *cause.scheduled)) if cause and cause.scheduled else run
 
     def _resolved(self, run: Workflow, revision: Revision, request: RunRequest, cause: Cause | None) -> Workflow:
         lookup = self._jobs(cause)
@@ -274,12 +275,10 @@ class JobStarter:
             run = cause.reuse(run)
         return with_time(run, *cause.scheduled) if cause and cause.scheduled else run
 
-    def _started(self, run: Submission | Workflow, run_id: str, repeats: Sequence[Repeat]) -> Started:
+    def _started(self, run: Submission | Workflow, run_id: str) -> Started:
         """Return OK, with the `warning` of a task or the `each` of a workflow, as their submissions do."""
         ref = RunRef("task" if isinstance(run, Submission) else "workflow", run_id)
         started = started_document(Answer.OK, ref)
-        if repeats:
-            started["repeats"] = list(map(as_started, repeats))
         # The run is stored, so the call succeeds without them.
         with suppress(DtsError):
             if isinstance(run, Submission):
@@ -287,14 +286,6 @@ class JobStarter:
                     started["warning"] = warning
             elif any(task.on_each for task in run.tasks.values()) and (stored := self._store.workflows([run_id])[0]):
                 started["each"] = stored.each
-        return started
-
-    def _with_note(self, started: Started, run: Submission | Workflow, revision: Revision) -> Started:
-        """Add that a schedule will ask for the same work. The run is stored, so the call succeeds without that."""
-        work = PlannedRun(run.job_run.params if run.job_run else {}, 0, step_day_of(run))
-        with suppress(DtsError):
-            if note := later_run_note(self._store, stored_jobs(self._store), revision, work):
-                started["note"] = note
         return started
 
     def _earlier(self, job_id: str, request: RunRequest) -> Started | None:
@@ -317,20 +308,18 @@ class JobStarter:
         return {"answer": Answer.CONFLICT} if existing else None
 
 
-def _repeats(check: Repeats, job_id: str, request: RunRequest, cause: Cause | None) -> Sequence[Repeat]:
-    """Nobody reads the answer for a follower or a child run. Its own followers are checked when they start."""
-    if cause and cause.repeats is not None:
-        return cause.repeats
-    if cause and cause.machine:
-        # All machines of a rollout have the same values.
-        return []
-    kind, _, starter = request.started_by.partition(":")
-    schedule = starter if cause and kind == "schedule" else ""
-    followers = None if request.followers and not cause else ()
-    # The steps of a child run count `today` from the time of the outermost run.
-    time = cause.time if cause and cause.depth else 0
-    run = NewRun(job_id, request.params, time, followers, timezone=request.timezone, routine_of=schedule)
-    return check.of_new_runs([run])[0]
+def _work_start(request: RunRequest, cause: Cause | None) -> WorkStart:
+    moment = Moment(request.time, request.timezone)
+    if not cause:
+        return WorkStart("person", moment)
+    if cause.depth:
+        return WorkStart("step", moment)
+    if follows := cause.follows:
+        return replace(follows, moment=replace(follows.moment, zone=request.timezone), piece=cause.piece)
+    if cause.scheduled:
+        schedule_id, turn = cause.scheduled
+        moment = replace(moment, planned=turn.time, schedule_id=schedule_id)
+    return WorkStart("person", moment, piece=cause.piece)
 
 
 def _digest(text: str) -> str:

@@ -25,7 +25,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, timetable, why_id_is_taken
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.base.job_keys import JobKeys
-from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.jobs import JobHash, read_followers, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
 
 KEPT_REVISIONS = 50
@@ -49,7 +49,7 @@ class StoredJob(JobHash):
         """What lists show of its definition; see `summary_of`. Empty if it is damaged."""
         try:
             return dict(json.loads(self.summary_json))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return {}
 
     @property
@@ -76,7 +76,7 @@ class StoredJob(JobHash):
     @property
     def current(self) -> Revision:
         """Its definition with its id and number. Raises InvalidJob."""
-        return Revision(self.job_id, self.revision, self.job, self.trusted, self.updated_by)
+        return Revision(self.job_id, self.revision, self.job, self.trusted, self.updated_by, self.day_zone)
 
     @property
     def trusted(self) -> bool:
@@ -178,8 +178,7 @@ class JobStore:
 
     def followers(self, job_id: str) -> list[str]:
         """Return the jobs that name this one in `after`, sorted."""
-        with redis_errors():
-            return sorted(map(str, self._redis.smembers(self._keys.followers(job_id))))
+        return read_followers(self._store, job_id)
 
     def followers_of_each(self, job_ids: Sequence[str]) -> list[list[str]]:
         """Like `followers`, for many jobs in one round trip."""

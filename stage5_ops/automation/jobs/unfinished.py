@@ -1,4 +1,4 @@
-"""Warns of the runs that go on when a job is deleted, and of the open work that is lost."""
+"""Warns of the runs that go on when a job is deleted, and says what becomes of its open work."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -25,9 +25,15 @@ def lost_work_warnings(found: OpenWorkList | None) -> list[str]:
         names = [_name_of(work) for work in row["work"]]
         if row["count"] > len(names):
             names.append(f"… ({row['count']:,})")
-        warnings.append(
-            phrase("repairs.lost-work", "removing {} also removes its open work: {}", row["jobId"], ", ".join(names))
-        )
+        if row["work"] and row["work"][0]["dated"]:
+            english = (
+                "the open days of {0} stay listed: {1}. To give them to a new job, write `formerly: {0}` in it. "
+                "If they are no longer owed, close them with `dts job close {0}`"
+            )
+            warnings.append(phrase("repairs.kept-work", english, row["jobId"], ", ".join(names)))
+        else:
+            english = "removing {} also removes its open work: {}"
+            warnings.append(phrase("repairs.lost-work", english, row["jobId"], ", ".join(names)))
     return warnings
 
 

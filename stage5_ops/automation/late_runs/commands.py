@@ -59,7 +59,7 @@ def late(ctx: click.Context, /, as_json: bool, redis_url: str | None, **asked: A
         print_note("No run was late." if asked["ended"] else "No run is late. --all shows those that have ended.")
 
 
-def _read(connection: "TaskConnection", asked: Mapping[str, Any]) -> Mapping[str, Any]:
+def _read(connection: TaskConnection, asked: Mapping[str, Any]) -> Mapping[str, Any]:
     from dts_client.http import Refused
     from dts_client.late_runs import read_late_runs
 

@@ -2,14 +2,11 @@
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, cast
 
 from stage5_ops.automation.notifications.record import ANY_CAUSE, Address, Record
 from stage5_ops.automation.notifications.store import FailureCounter, NotificationStore
 from stage5_ops.automation.notifications.streaks import FailureStreak
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 RECORD = "notified"
 """The field of a job, schedule or run that has its Record. For a step, a dot and the step's name follow."""
@@ -32,12 +29,12 @@ class Plan:
         places = {(count.owner, count.field) for count in self.counts} | self.assumed.keys()
         return any(written[place] != self.assumed.get(place) for place in places & written.keys())
 
-    def restart(self, written: Mapping[tuple[str, str], str]) -> "Plan":
+    def restart(self, written: Mapping[tuple[str, str], str]) -> Plan:
         """Return an empty plan that has the reads of this one, with the values that earlier plans have written."""
         assumed = {place: written.get(place, value) for place, value in self.assumed.items()}
         return Plan(self.store, assumed=assumed, cache=self.cache)
 
-    def cached(self, key: Hashable, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def cached[**P, T](self, key: Hashable, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Return `read(*args)`. The function is not called if the cache has its result for this key."""
         if (read, key) not in self.cache:
             self.cache[read, key] = read(*args, **kwargs)

@@ -72,7 +72,7 @@ class NotificationPlanner(Service):
                     last_call = time.monotonic()
         return 0 if len(notes) == BATCH_SIZE else REST
 
-    def _plan_ahead(self, notes: Sequence[str]) -> Generator[Planned, None, None]:
+    def _plan_ahead(self, notes: Sequence[str]) -> Generator[Planned]:
         """Yield the next plans that are ready. They may have been made before the earlier ones were stored."""
         left = iter(notes)
         until = time.monotonic() + ALONE_FOR

@@ -80,7 +80,7 @@ class Record:
                 stored.get("work", ""),
                 stored.get("scheduled", False),
             )
-        except (ValueError, TypeError, KeyError, AttributeError):
+        except ValueError, TypeError, KeyError, AttributeError:
             return cls()
 
     def encode(self) -> str:

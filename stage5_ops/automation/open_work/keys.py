@@ -1,31 +1,45 @@
-"""The Redis keys of open work."""
+"""The Redis keys of the records of work."""
 
-LEFT_OUT = "works:left-out"
-MISSED = "works:missed"
-GAPS = "works:gaps"
-PAUSED = "works:paused"
+from common.store.keys import Keys
+
+DUE = "works:due"
 DATED = "works:dated"
-SCHEDULES = "works:schedules"
+UNFINISHED = "works:unfinished"
+
+BATCH = 100
+"""How many records one script reads or writes."""
+
+CERTAIN_LISTS = ("failed", "paused")
+"""The lists of open work that is shown without `allReasons`."""
+OPEN_LISTS = (*CERTAIN_LISTS, "schedule-paused", "undone")
+"""Each has a limit of its own, so a long pause pushes out no failure."""
 
 KEYS = {
-    "works:open": ("zset", "jobs, and schedules without a job, that have open work, by since when (ms)"),
-    "works:undone": ("zset", "the same for work that was cancelled, missed or not started, or is unknown"),
-    "works:unfinished": ("zset", "the job, work id and name of each unfinished run of a job or schedule"),
-    LEFT_OUT: ("set", "jobs, and schedules without a job, of which a pause has left something out"),
-    MISSED: ("set", "those with notes of other runs that did not start"),
-    GAPS: ("set", "those whose schedules have gaps that are not listed as open work yet"),
-    PAUSED: ("zset", "paused schedules whose days count, by when they pass their next time (ms)"),
+    DUE: ("zset", "jobs, and schedules without a job, whose records need an update, by when (ms)"),
     DATED: ("hash", "job, or schedule without a job, whose days count -> the job that it follows, or ''"),
-    SCHEDULES: ("hash", "schedule of one of those, or separate schedule of any job -> its job, or else itself"),
-    "work:<id>": ("hash", "the open, done and closed work of a job or schedule, and its kind, as JSON"),
-    "work:<id>:gaps": ("list", "at most 1,000 periods that its schedules have passed without a run, as JSON"),
-    "work:<id>:left-out": ("hash", "at most 1,000 notes of its runs that did not start, as JSON"),
-    "work:<id>:left-out:order": ("zset", "the names of those notes, by their last change (ms)"),
-    "work:<id>:open": ("zset", "the ids of its open work, at most 1,000, by planned time (ms)"),
-    "work:<id>:undone": ("zset", "the same for its work in works:undone"),
-    "work:<id>:open-paused": ("zset", "the part of its open work that a pause has left out, which is dropped first"),
-    "work:<id>:undone-paused": ("zset", "the same for its work in works:undone"),
-    "work:<id>:settled": ("zset", "its last 400 done or closed records, and with `once` all of 400 days, by time (ms)"),
-    "work:<id>:again:<id>": ("string", "who may start this work once more, although its job has `once`; expires"),
+    UNFINISHED: ("zset", "the job, work id and name of each unfinished run that has a piece of work"),
+    "works:listed:<list>": ("zset", "the jobs that have records in this list, by since when (ms)"),
+    "work:<id>": ("hash", "the rule of a job or schedule, how far its times are recorded, and its horizon"),
+    "work:<id>:records": ("hash", "work id -> the record of that piece of work, as JSON"),
+    "work:<id>:periods": ("zset", "the ids of the records that have a period, by its start in UTC (ms)"),
+    "work:<id>:list:<list>": (
+        "zset",
+        "its work ids, by list: failed, paused, schedule-paused, undone, waiting, settled",
+    ),
+    "work:<id>:schedules": ("set", "the separate schedules that start it"),
+    "work:<id>:users": ("set", "the jobs and schedules whose rules depend on its definition"),
+    "work:<id>:backfills": ("set", "the times that a backfill has asked for, until they have records"),
+    "work:<id>:for-followers": ("hash", "settled work that its followers may still owe -> those that it has started"),
+    "work:<id>:again:<id>": ("string", "who may start this work once more; expires"),
 }
 """The type and content of each key, for `dts doctor` and the documentation."""
+
+
+def work_key(keys: Keys, job_id: str, *parts: str) -> str:
+    """Return the hash of a job's rule, or with `parts` one of the keys below it."""
+    return ":".join([f"{keys.namespace}work:{job_id}", *parts])
+
+
+def listed_key(keys: Keys, list_name: str) -> str:
+    """Return the key of the jobs that have records in a list."""
+    return f"{keys.namespace}works:listed:{list_name}"

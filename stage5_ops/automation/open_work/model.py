@@ -1,13 +1,14 @@
 """Open work, as operations and the REST API return it. It loads neither pydantic nor redis."""
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NotRequired, TypedDict
 
-from common.features.stage5.jobs.parameter_values import Value
+from common.features.stage5.jobs.parameter_values import Value, as_text
 from common.text.phrases import phrase
 
 MOST_OPEN = 1000
-"""How much open work one job keeps (scripts/work_records.lua)."""
+"""How much open work of one job an answer has."""
 LONGEST_NOTE = 500
 
 OwnerKind = Literal["job", "schedule"]
@@ -23,13 +24,14 @@ Reason = Literal[
     "unknown",
 ]
 """Why work is not done. Lists have those from `cancelled` on only on request."""
+Because = Literal["declared", "schedule", "leader", "scheduled-time", "step", "no-date", "unclear"]
 
 
 class RepairRule(TypedDict):
     """Whether the next success of a job makes up for its failures (`last`), or each day counts (`all`)."""
 
     repair: Literal["last", "all"]
-    because: Literal["declared", "schedule", "leader", "scheduled-time", "step", "no-date", "unclear"]
+    because: Because
     """`unclear`: it gets changing values from the job that it follows, and does not say whether each counts."""
     days: list[str]
     """The parameters whose date moves from run to run."""
@@ -54,7 +56,7 @@ class WorkCause(TypedDict):
 
 
 class OpenWork(TypedDict):
-    """Work that a schedule has asked for, and no run has done. The details are those of its newest failed run."""
+    """Work that a schedule has asked for, and no run has done. The details are those of its newest run."""
 
     jobId: str
     """With the kind `schedule`, the id of a schedule without a job."""
@@ -65,7 +67,7 @@ class OpenWork(TypedDict):
     dated: bool
     """Whether it counts by itself, so that the success of another day does not make up for it."""
     days: list[str]
-    """Its dates, or its planned time if that is its day."""
+    """Its dates, or else the day of its steps, or else the day or time at which it was due."""
     reason: Reason
     supersededBy: str | None
     """With the reason `superseded`: the name of the newer run that has succeeded."""
@@ -74,7 +76,7 @@ class OpenWork(TypedDict):
     """Empty for the follower of a run that no schedule has started."""
     run: WorkRun | None
     hasRun: bool
-    """Without a run, `failedAt` is when it became open."""
+    """Whether a retry of `run` would do the work. Otherwise a repair starts a new run."""
     leftOutByPause: bool
     pausedBy: str | None
     pauseReason: str | None
@@ -89,8 +91,8 @@ class OpenWork(TypedDict):
     """An unfinished run of the same work."""
     partlyDoneBy: str | None
     """The name of another run that has done some of its steps since, and did not succeed."""
-    maybeDone: NotRequired[bool]
-    """Whether it was open in a restored backup, so that the old system may have done it since."""
+    otherSuccess: NotRequired[str]
+    """With the reason `unknown`: the name of a run that has done its day with values that no schedule has."""
 
 
 class JobWork(TypedDict):
@@ -138,8 +140,6 @@ class WorkState(TypedDict):
     leftOutByPause: bool
     doneBy: WorkRun | None
     timesDone: int
-    timesOfDay: str
-    """`StoredRun.times_of_day` of the run that has done it."""
     running: WorkRun | None
     closed: Closing | None
     partlyDoneBy: str
@@ -149,7 +149,7 @@ class WorkState(TypedDict):
 
 
 class AllowedWork(TypedDict):
-    """Work of a job with `once` that the caller may start again."""
+    """Work that the caller may start again."""
 
     jobId: str
     workId: str
@@ -161,17 +161,8 @@ class ClosedWork(TypedDict):
     jobId: str
     closed: list[str]
     undone: NotRequired[list[OpenWork]]
-
-
-def reason_of(record: Mapping[str, Any]) -> Reason:
-    """Return the reason in a record of open work. Release 0.21 stores none, and 0.22 knows none of those in `gap`."""
-    reason: Reason = record.get("gap") or record.get("reason", "paused")
-    return "failed" if reason == "paused" and "run" in record else reason
-
-
-def may_be_done(record: Mapping[str, Any]) -> bool:
-    """Return whether the system of a backup may have done this open work, although its reason does not say so."""
-    return "doubtedAt" in record and reason_of(record) != "unknown"
+    running: NotRequired[list[str]]
+    """The names of the runs whose work was not closed, because they are in progress."""
 
 
 def is_certain(work: OpenWork) -> bool:
@@ -191,6 +182,33 @@ def superseded_advice(work: OpenWork) -> str:
         "If each run counts, add `repair: all`."
     )
     return phrase("work.superseded", english, work["supersededBy"] or "", work["jobId"])
+
+
+def unknown_cause(work: OpenWork) -> str:
+    """Return why work with the reason `unknown` may be done."""
+    if other := work.get("otherSuccess"):
+        return phrase("work.other-success", "{} has done this day with other values, which may be the same work", other)
+    english = (
+        "it may have been done by a run that was interrupted or repeated, "
+        "by the old server after a backup, or before its schedule was edited"
+    )
+    return phrase("work.may-be-done", english)
+
+
+def in_progress_error(run_names: Sequence[str]) -> str:
+    """Return why the work of these runs was not closed."""
+    english = "the work of {} is in progress, so it was not closed. To stop and close it: `dts cancel {} --close NOTE`"
+    return phrase("work.in-progress", english, ", ".join(run_names), " ".join(map(shlex.quote, run_names)))
+
+
+def is_for_day(work: OpenWork, day: str) -> bool:
+    """Return whether this is one of its days. A date also matches the planned times of that day."""
+    return any(day in (own, own.partition("T")[0]) for own in work["days"])
+
+
+def has_values(params: Mapping[str, Value], pairs: Sequence[str]) -> bool:
+    """Return whether some parameters have all of these NAME=VALUE."""
+    return {f"{name}={as_text(value)}" for name, value in params.items()}.issuperset(pairs)
 
 
 def dates_in(params: Mapping[str, Value]) -> list[str]:

@@ -1,6 +1,6 @@
 """Open work in the REST API."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -43,7 +43,7 @@ class RunsToCancel(BaseModel):
 
 
 class WorkToClose(BaseModel):
-    """Open work that need not run."""
+    """Work that need not run."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
@@ -52,6 +52,10 @@ class WorkToClose(BaseModel):
         None, alias="workIds", max_length=model.MOST_OPEN, description="by default, all"
     )
     note: str = Field(pattern=r"\S", max_length=model.LONGEST_NOTE, description="why it need not run")
+    day: Condition | None = Field(
+        None, description="instead of workIds: the open work of this date, or else all that schedules ask for on it"
+    )
+    params: dict[str, Any] | None = Field(None, description="with `day`: only the work with these values")
 
 
 class WorkToRepeat(BaseModel):
@@ -90,7 +94,7 @@ class OpenWork(ApiModel):
 
 @fields_from(model.JobWork)
 class JobWork(ApiModel):
-    """The open work of a job, the oldest first. `dropped` counts older work that exceeded the limit of 1,000."""
+    """The open work of a job, the oldest first. `dropped` counts older work that is no longer stored."""
 
     work: list[OpenWork]
 
@@ -107,6 +111,7 @@ class ClosedWork(ApiModel):
     """The ids of the work that was open, and is closed now. `undone` is the work of followers that does not start."""
 
     undone: list[OpenWork] = Field(default_factory=list)
+    running: list[str] = Field(default_factory=list, description="the runs in progress, whose work was not closed")
 
 
 @fields_from(model.UndoneWork)

@@ -1,97 +1,78 @@
-"""Reads and closes open work.
-
-The scripts that end runs write the records (scripts/open_work.lua). A script that must know
-whether work is still owed calls `OpenWork.state(job, work_id)`, and checks `.open` and `.running`.
-"""
+"""Lists and closes open work, and says what has become of the work of runs."""
 
 import json
-from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
+from typing import NamedTuple
 
+from common.domain.batches import batches
+from common.domain.errors import AlreadyDone
 from common.domain.status import Answer
-from common.domain.task import Task
 from common.features.stage5.teams.names import Names
-from common.features.workflows.store import StoredWorkflow
-from common.store.reasons import decode_refusal
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
-from common.text.timestamps import from_seconds
+from common.text.phrases import decode_phrases
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.open_work.keys import SCHEDULES
-from stage5_ops.automation.open_work.model import (
-    MOST_OPEN,
-    Closing,
-    JobWork,
-    OpenWork,
-    OwnerKind,
-    Reason,
-    RepairRule,
-    WorkCause,
-    WorkRun,
-    WorkState,
-    dates_in,
-    may_be_done,
-    reason_of,
-)
+from stage5_ops.automation.open_work.documents import open_work_of, state_of
+from stage5_ops.automation.open_work.keys import BATCH, CERTAIN_LISTS, DATED, OPEN_LISTS, UNFINISHED, work_key
+from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, RepairRule, WorkState
+from stage5_ops.automation.open_work.owed.followers import owes_each_day
+from stage5_ops.automation.open_work.record_store import RecordStore, WorkKey
+from stage5_ops.automation.open_work.records import Record
+from stage5_ops.automation.open_work.rules.definition_store import Definitions
+from stage5_ops.automation.open_work.rules.pieces import Piece
+from stage5_ops.automation.open_work.rules.rule import Rule
+from stage5_ops.automation.open_work.run_store import pieces_of_runs
+from stage5_ops.automation.open_work.updates import ALL, Updates
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
-from stage5_ops.base.scheduled_ids import SCHEDULED_ID
-from stage5_ops.base.store.tasks import StoredTask
+from stage5_ops.base.store.jobs import read_followers
 
-BATCH = 200
-"""About how many records one script reads."""
 AGAIN_WITHIN = 300
 """For how many seconds a person may use the permission to repeat work."""
 
-_Json = dict[str, Any]
 
+class Closed(NamedTuple):
+    """The result of `close`."""
 
-class PlannedRun(NamedTuple):
-    """What identifies the work of a run that need not exist."""
-
-    params: Mapping[str, object]
-    """All its values, with defaults and real dates."""
-    time: float = 0
-    """Its scheduled time, in seconds since 1970."""
-    day: str = ""
-    """The day that its steps work on (jobs/step_days.py)."""
+    work_ids: list[str]
+    running: list[str]
+    """The names of the runs whose work was not closed, because they are in progress."""
 
 
 class OpenWorkStore:
-    """Use it for one call. Its methods raise Unavailable."""
+    """Use it for one call. It ignores the jobs outside of `projects`. Its methods raise Unavailable."""
 
     def __init__(self, store: TaskStore, projects: frozenset[str] | None = None) -> None:
         self._store = store
         self._names = Names(store, projects)
+        self._records = RecordStore(store)
+        self._updates = Updates(store)
         self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
         self._writes = Scripts(store.redis, store.keys, f"{__package__}.scripts")
-        self._open_key = f"{store.keys.namespace}works:open"
-        self._undone_key = f"{store.keys.namespace}works:undone"
+        self.rule = cache(self._updates.rule)
+        """Returns the rule of a job, or of a schedule without one. It does not check who may see it."""
+        self._owing_followers = cache(self._read_owing_followers)
 
     def rules(self, job_ids: Sequence[str]) -> list[RepairRule]:
         """Return the kind of each job, or schedule without a job. It does not check who may see them."""
-        found = []
-        for first in range(0, len(job_ids), BATCH):
-            found += json.loads(self._reads.call("repair_rules", "", [], job_ids[first : first + BATCH]))
-        return [
-            RepairRule(
-                repair=rule.get("repair", "last"), because=rule.get("because", "no-date"), days=sorted(rule["days"])
-            )
-            for rule in found
-        ]
+        return [stored.rule.document() for stored in self._updates.stored_rules(job_ids)]
 
-    def rule_of_draft(self, job_id: str, definition: Mapping[str, object]) -> RepairRule:
-        """Return the kind that a job would have if this valid definition were saved."""
-        rule = json.loads(self._reads.call("draft_rules", "", [], [job_id, json.dumps(definition)]))
-        return RepairRule(repair=rule["repair"], because=rule["because"], days=sorted(rule["days"]))
+    def rule_of_draft(self, job_id: str, definition: Mapping[str, object]) -> Rule:
+        """Return the rule that a job would have if this valid definition were saved."""
+        return Definitions(self._store, self.rule, {job_id: definition}).rule(job_id)
 
     def job_ids(self, *, all_reasons: bool = False) -> list[str]:
         """Return the jobs that have open work, first the one that has had it longest."""
-        keys = [self._open_key, self._undone_key] if all_reasons else [self._open_key]
+        self._updates.catch_up()
+        return self._names.among(self._records.job_ids(OPEN_LISTS if all_reasons else CERTAIN_LISTS))
+
+    def dated_job_ids(self) -> list[str]:
+        """Return the jobs whose days count, in all projects."""
         with redis_errors():
-            listed = [str(job_id) for key in keys for job_id in self._store.redis.zrange(key, 0, -1)]
-        return self._names.among(dict.fromkeys(listed))
+            return sorted(map(str, self._store.redis.hkeys(self._store.keys.namespace + DATED)))
 
     def jobs_matching(self, patterns: Sequence[str], names: Sequence[str]) -> list[str]:
         """Return those names that a runner with these patterns may see. That excludes schedules without a job."""
@@ -102,233 +83,153 @@ class OpenWorkStore:
 
     def followers(self, job_id: str) -> list[str]:
         """Return the jobs that name this one in `after`."""
-        with redis_errors():
-            return sorted(map(str, self._store.redis.smembers(JobKeys(self._store.keys).followers(job_id))))
+        return read_followers(self._store, job_id)
 
     def of_jobs(self, job_ids: Sequence[str], per_job: int = MOST_OPEN, *, all_reasons: bool = False) -> list[JobWork]:
         """Return a row for each of these jobs that has open work."""
-        rows: list[JobWork] = []
         job_ids = self._names.among(job_ids)
-        size = max(1, BATCH // max(per_job, 10))
-        for first in range(0, len(job_ids), size):
-            batch = job_ids[first : first + size]
-            found = json.loads(self._reads.call("list_work", "", [], [per_job, int(all_reasons), *batch]))
-            for job_id, row in zip(batch, found, strict=True):
-                states = _oldest(row["work"], per_job)
-                if work := [self._decode_work(job_id, state | row) for state in states]:
-                    count = int(row["count"])
-                    dropped = int(row["dropped"])
-                    rows.append(JobWork(jobId=job_id, kind=work[0]["kind"], count=count, dropped=dropped, work=work))
-        return rows
+        self._updates.catch_up(job_ids)
+        lists = OPEN_LISTS if all_reasons else CERTAIN_LISTS
+        counts = dict(zip(job_ids, self._records.counts(job_ids, lists), strict=True))
+        job_ids = [job_id for job_id in job_ids if counts[job_id]]
+        listed = zip(job_ids, self._records.listed(job_ids, lists, per_job), strict=True)
+        found = self.read([(job_id, work_id) for job_id, ids in listed for work_id in _oldest(ids, per_job)])
+        by_job = defaultdict(list)
+        for work in found.values():
+            by_job[work["jobId"]].append(work)
+        dropped = (stored.dropped for stored in self._updates.stored_rules(list(by_job)))
+        return [
+            JobWork(jobId=job_id, kind=work[0]["kind"], count=counts[job_id], dropped=count, work=work)
+            for (job_id, work), count in zip(by_job.items(), dropped, strict=True)
+        ]
 
-    def schedule_ids(self, job_id: str) -> list[str]:
-        """Return the separate schedules of a job, and its own if its days count."""
-        with redis_errors():
-            jobs = self._store.redis.hgetall(self._store.keys.namespace + SCHEDULES)
-        return sorted(str(schedule_id) for schedule_id, job in jobs.items() if job == job_id)
+    def read(self, keys: Sequence[WorkKey]) -> dict[WorkKey, OpenWork]:
+        """Return those of these pieces of work that are open, in the same order."""
+        return {key: self.open_work(record) for key, record in self.records(keys).items() if record.reason is not None}
 
-    def done_params(self, job_id: str) -> list[_Json]:
-        """Return the parameters of the newest work that a job has done."""
-        key = f"{self._store.keys.namespace}work:{job_id}"
-        with redis_errors():
-            settled = map(str, self._store.redis.zrange(f"{key}:settled", -MOST_OPEN, -1))
-            fields = [field for field in settled if field.startswith("done:")]
-            records = [json.loads(text) for text in (self._store.redis.hmget(key, fields) if fields else ()) if text]
-        return [json.loads(record["params"]) for record in records if record.get("params")]
+    def records(self, keys: Sequence[WorkKey]) -> dict[WorkKey, Record]:
+        """Return those of these records that exist, in the same order."""
+        own = set(self._names.among(sorted({job_id for job_id, _ in keys})))
+        found = self._records.read(key for key in keys if key[0] in own)
+        by_job = defaultdict(list)
+        for (job_id, _), record in found.items():
+            by_job[job_id].append(record)
+        for job_id, records in by_job.items():
+            marked = self._records.with_other_successes(self.rule(job_id), records)
+            found |= {(job_id, record.piece.work_id): record for record in marked}
+        return found
 
-    def open_counts(self, job_ids: Sequence[str]) -> list[int]:
-        """Return for each job how much of its work has failed, or was left out by a pause."""
-        with redis_errors(), self._store.redis.pipeline(transaction=False) as pipe:
-            for job_id in job_ids:
-                pipe.zcard(f"{self._store.keys.namespace}work:{job_id}:open")
-            return list(map(int, pipe.execute()))
+    def open_work(self, record: Record) -> OpenWork:
+        """Return the document of a record. Work that is not open yet gets the reason `cancelled`."""
+        job_id = record.piece.job_id
+        reason = record.reason or "cancelled"
+        return open_work_of(record, reason, self.rule(job_id), self._names, self._owing_followers(job_id))
+
+    def open_counts(self, job_ids: Sequence[str], *, all_reasons: bool = False) -> list[int]:
+        """Return for each job how much of its work has failed or was left out by a pause, or is open at all."""
+        return self._records.counts(job_ids, OPEN_LISTS if all_reasons else CERTAIN_LISTS)
 
     def of_runs(self, refs: Sequence[RunRef]) -> dict[RunRef, WorkState]:
         """Return the state of the work of these runs, also of archived ones. A step stands for its workflow.
 
-        Runs outside of jobs and schedules are left out. `doneBy` and `running` can be the run itself.
+        Runs without a piece of work are left out. `doneBy` and `running` can be the run itself.
         """
-        questions = self._questions(refs)
-        return dict(zip(questions, self._states(list(questions.values())), strict=True))
+        runs = pieces_of_runs(self._store, refs, self._names, self.rule)
+        records = self.records([(each.piece.job_id, each.piece.work_id) for each in runs.values()])
+        states = {}
+        for ref, (run, piece, created_at) in runs.items():
+            rule = self.rule(piece.job_id)
+            record = records.get((piece.job_id, piece.work_id))
+            if record and not rule.is_dated:
+                record = record.seen_from(created_at)
+            states[ref] = state_of(rule, piece, record, run.member)
+        return states
+
+    def of_pieces(self, pieces: Sequence[Piece]) -> list[WorkState]:
+        """Return the state of some work, which need not have a record."""
+        keys = [(piece.job_id, piece.work_id) for piece in pieces]
+        records = self.records(keys)
+        return [state_of(self.rule(key[0]), piece, records.get(key)) for piece, key in zip(pieces, keys, strict=True)]
 
     def left_by_cancel(self, refs: Sequence[RunRef]) -> list[OpenWork]:
         """Return the work that stays undone if these runs are cancelled, or has since they were."""
-        asked = {question["run"]: question | {"ifCancelled": True} for question in self._questions(refs).values()}
-        found = zip(asked.values(), self._ask(list(asked.values())), strict=True)
-        return [self._decode_work(question["owner"]["id"], state) for question, state in found if "open" in state]
+        found = pieces_of_runs(self._store, refs, self._names, self.rule)
+        runs = {each.run: each.piece for each in found.values()}
+        records = self.records([(piece.job_id, piece.work_id) for piece in runs.values()])
+        undone = {}
+        for run, piece in runs.items():
+            record = records.get((piece.job_id, piece.work_id))
+            if record and self._is_left_undone(record, run):
+                undone[piece.job_id, piece.work_id] = self.open_work(record)
+        return list(undone.values())
 
-    def _questions(self, refs: Sequence[RunRef]) -> dict[RunRef, _Json]:
-        task_refs = [ref for ref in refs if ref.kind == "task"]
-        found = zip(task_refs, self._store.get_many_or_errors([ref.id for ref in task_refs]), strict=True)
-        tasks = {ref: task for ref, task in found if isinstance(task, Task)}
-        outer = {ref: ref.id for ref in refs if ref.kind == "workflow"}
-        outer |= {ref: task.workflow for ref, task in tasks.items() if task.workflow}
-        workflows = {run.workflow_id: run for run in self._store.workflows(list(set(outer.values()))) if run}
-        questions = {}
-        for ref in refs:
-            run = workflows.get(outer[ref]) if ref in outer else tasks.get(ref)
-            if run and (question := self._question_about(run)):
-                questions[ref] = question
-        return questions
+    def refusals(self, piece_fields: Sequence[str]) -> list[AlreadyDone | None]:
+        """Return what the gate would answer to new runs with these results of `piece_field`. Writes nothing."""
+        asked = [text for text in piece_fields if text]
+        found = [text for batch in batches(asked, BATCH) for text in self._reads.call("check_gate", "", [], batch)]
+        refusals = {text: AlreadyDone(decode_phrases(why)[0]) for text, why in zip(asked, found, strict=True) if why}
+        return [refusals.get(text) for text in piece_fields]
 
-    def of_planned(self, job_id: str, runs: Sequence[PlannedRun], kind: OwnerKind = "job") -> list[WorkState]:
-        """Return the state of the work that these runs would do. Without a date, `doneBy` is just the last success."""
-        owner = {"id": job_id, "kind": kind}
-        return self._states(
-            [
-                {
-                    "owner": owner,
-                    "params": json.dumps(run.params),
-                    "scheduledAt": from_seconds(run.time),
-                    "day": run.day,
-                }
-                for run in runs
-            ]
-        )
+    def close(self, job_id: str, work_ids: Sequence[str] | None, note: str, by: str) -> Closed:
+        """Close the open work with these ids, or with None all of the job that is listed by default."""
+        self._updates.catch_up([job_id])
+        if work_ids is None:
+            work_ids = _oldest(self._records.listed([job_id], CERTAIN_LISTS, ALL)[0], ALL)
+        records = self._records.of_job(job_id, work_ids)
+        owed = [record.piece for record in records if record.fields.get("owed")]
+        return self.close_pieces(job_id, owed, note, by)
 
-    def without_step_day(self, job_id: str) -> list[OpenWork]:
-        """Return the open work of a job whose record does not say which day its steps work on."""
-        (row,) = json.loads(self._reads.call("list_work", "", [], [MOST_OPEN, 1, job_id]))
-        return [self._decode_work(job_id, state | row) for state in row["work"] if "day" not in state["open"]]
-
-    def close(self, job_id: str, work_ids: Sequence[str] | None, note: str, by: str) -> list[str]:
-        """Close this work, or with None all of the job. Returns the ids that were open."""
-        chosen = "" if work_ids is None else json.dumps(list(work_ids))
-        return list(self._writes.call("close_work", by, [], [job_id, note, chosen]))
+    def close_pieces(self, job_id: str, pieces: Sequence[Piece], note: str, by: str) -> Closed:
+        """Like `close`, for work that need not have a record, like a future day."""
+        result = Closed([], [])
+        for batch in batches(pieces, BATCH):
+            documents = json.dumps([piece.document() for piece in batch])
+            closed, running = self._writes.call("close_work", by, [], [job_id, note, documents])
+            result.work_ids.extend(closed)
+            result.running.extend(running)
+        return result
 
     def allow_again(self, job_id: str, work_id: str, by: str) -> Answer:
-        """Let this caller start the work once more. Returns OK, or NOT_FOUND unless the job has `once`."""
+        """Let this caller start the work once more. Returns OK, or NOT_FOUND unless the job's days count."""
+        self.rule(job_id)
         return Answer(self._writes.call("allow_again", by, [], [job_id, work_id, AGAIN_WITHIN]))
 
-    def check_once(self, job_id: str, params: Mapping[str, object]) -> None:
-        """Raise AlreadyDone if the job's `once` would refuse a run with these values."""
-        decode_refusal(Answer.CONFLICT, self._reads.call("once_refusal", "", [], [job_id, json.dumps(params)]))
-
-    def checks_once_at_start(self, step_id: str) -> bool:
-        """Return whether a task-manager resolves this step, and so can skip it."""
+    def has_permit(self, job_id: str, work_id: str) -> bool:
+        """Return whether somebody has just insisted on this work. The gate checks who."""
         with redis_errors():
-            return bool(self._store.redis.hexists(self._store.keys.task(step_id), StoredTask.plan_json.name))
+            return bool(self._store.redis.exists(work_key(self._store.keys, job_id, f"again:{work_id}")))
+
+    def doubt(self, job_id: str) -> list[str]:
+        """Make the work unknown that was not done in the restored backup. Returns the ids of the runs to cancel."""
+        work_ids = _oldest(self._records.listed([job_id], [*OPEN_LISTS, "waiting"], ALL)[0], ALL)
+        with redis_errors():
+            running = self._store.redis.zrangebylex(
+                self._store.keys.namespace + UNFINISHED, f"[{job_id} ", f"({job_id}!"
+            )
+        work_ids = sorted({*work_ids, *(str(entry).split()[1] for entry in running)})
+        found = (self._writes.call("doubt_work", "", [], [job_id, *batch]) for batch in batches(work_ids, BATCH))
+        return [run_id for run_ids in found for run_id in run_ids]
 
     def clean_up(self, round_number: int) -> None:
-        """Remove one batch of the records that are no longer needed (clean_up.lua)."""
+        """Check one batch of the unfinished runs (clean_up.lua)."""
         with redis_errors():
-            has_any = self._store.redis.exists(
-                self._open_key, self._undone_key, f"{self._store.keys.namespace}works:unfinished"
-            )
+            has_any = self._store.redis.exists(self._store.keys.namespace + UNFINISHED)
         if has_any:
             self._writes.call("clean_up", "", [], [round_number])
 
-    def _question_about(self, run: Task | StoredWorkflow) -> _Json | None:
-        ref = RunRef("task", run.task_id) if isinstance(run, Task) else RunRef("workflow", run.workflow_id)
-        if run.job:
-            owner = {"id": run.job.job_id, "kind": "job"}
-        elif scheduled := SCHEDULED_ID.fullmatch(ref.id):
-            owner = {"id": scheduled["schedule"], "kind": "schedule"}
-        else:
-            return None
-        if not (self._names.among([owner["id"]]) and self._names.saw(owner["id"], run.created_at)):
-            return None
-        return {
-            "owner": owner,
-            "params": json.dumps(run.job.params if run.job else {}),
-            "run": ref.member,
-            "createdAt": run.created_at,
-            "number": run.job.number if run.job else 0,
-            "day": "" if isinstance(run, Task) else run.step_day,
-        }
+    def _is_left_undone(self, record: Record, run: RunRef) -> bool:
+        if record.running.get("run") != run.member:
+            return record.reason is not None and record.fields.get("run", {}).get("run") == run.member
+        rule = self.rule(record.piece.job_id)
+        is_alarm = rule.leader is not None and rule.leader.when == "failure"
+        is_owed = bool(record.fields.get("owed")) and record.settled_or_reason not in ("done", "closed")
+        return record.reason is not None or (is_owed and not is_alarm)
 
-    def _ask(self, questions: Sequence[_Json]) -> list[_Json]:
-        found = []
-        for first in range(0, len(questions), BATCH):
-            found += json.loads(self._reads.call("work_states", "", [], [json.dumps(questions[first : first + BATCH])]))
-        return found
-
-    def _states(self, questions: Sequence[_Json]) -> list[WorkState]:
-        return list(map(_decode_state, questions, self._ask(questions)))
-
-    def _decode_work(self, job_id: str, state: _Json) -> OpenWork:
-        record = state["open"]
-        # A run from before the job's adoption belongs to the project `default`.
-        details = record if self._names.saw(job_id, record["createdAt"]) else {}
-        params = json.loads(details.get("params") or "{}")
-        days = dates_in({name: value for name, value in params.items() if name in state["days"]})
-        is_time_its_day = state["counts"] and state["id"].startswith("d") and not days
-        newer = decode_run(job_id, state.get("superseded", {}))
-        work = OpenWork(
-            jobId=job_id,
-            kind=record["kind"],
-            workId=state["id"],
-            project=self._names.project(job_id),
-            params=params,
-            dated=state["counts"],
-            days=[record["plannedAt"]] if is_time_its_day else days,
-            followers=list(state["followers"]),
-            plannedAt=record["plannedAt"],
-            schedule=record["schedule"],
-            run=decode_run(job_id, details),
-            reason=_reason(state),
-            supersededBy=newer["name"] if newer else None,
-            hasRun="run" in record,
-            leftOutByPause=_reason(state) == "paused",
-            pausedBy=details.get("pause", {}).get("by"),
-            pauseReason=details.get("pause", {}).get("reason"),
-            failures=int(record["failures"]),
-            since=record["since"],
-            failedAt=record["failedAt"],
-            partlyDoneBy=details.get("partlyDoneBy"),
-            cause=_decode_cause(details["cause"]) if "cause" in details else None,
-            running=decode_run(job_id, state.get("running", {})),
-        )
-        if may_be_done(record):
-            work["maybeDone"] = True
-        return work
+    def _read_owing_followers(self, job_id: str) -> list[str]:
+        return [follower for follower in self.followers(job_id) if owes_each_day(self.rule(follower))]
 
 
-def _oldest(states: Sequence[_Json], count: int) -> list[_Json]:
-    """Return so many in the order of their times. The days of a paused schedule must not hide a failure."""
-    in_order = sorted(states, key=lambda state: state["open"]["plannedAt"])
-    chosen = sorted(in_order, key=lambda state: _reason(state) == "schedule-paused")[:count]
-    return sorted(chosen, key=lambda state: state["open"]["plannedAt"])
-
-
-def _reason(state: _Json) -> Reason:
-    return "superseded" if "superseded" in state else reason_of(state["open"])
-
-
-def _decode_state(asked: _Json, state: _Json) -> WorkState:
-    job_id = asked["owner"]["id"]
-    record = state.get("open", {})
-    return WorkState(
-        jobId=job_id,
-        workId=state["id"],
-        dated=state["counts"],
-        once=state["once"],
-        open="open" in state and "done" not in state and "closed" not in state,
-        doneBy=decode_run(job_id, state.get("done", {})),
-        running=decode_run(job_id, state.get("running", {})),
-        closed=decode_closing(state["closed"]) if "closed" in state else None,
-        partlyDoneBy=record.get("partlyDoneBy", "") if record.get("run") == asked.get("run") else "",
-        reason=_reason(state) if record else None,
-        timesDone=state["done"].get("times", 1) if "done" in state else 0,
-        leftOutByPause=bool(record) and _reason(state) == "paused",
-        run=asked.get("run", ""),
-        timesOfDay=state.get("done", {}).get("timesOfDay", ""),
-    )
-
-
-def decode_closing(record: Mapping[str, Any]) -> Closing:
-    """Return who has closed work, given its record."""
-    return Closing(by=record["by"], at=record["at"], note=record["note"])
-
-
-def _decode_cause(cause: _Json) -> WorkCause:
-    return WorkCause(taskId=cause["taskId"], reason=cause.get("reason"), exitCode=cause.get("exitCode"))
-
-
-def decode_run(job_id: str, record: Mapping[str, Any]) -> WorkRun | None:
-    """Return the run that a record names, if any."""
-    if "run" not in record:
-        return None
-    ref = RunRef.parse(record["run"])
-    number = int(record["number"])
-    return {**ref.document(), "number": number or None, "name": f"{job_id}#{number}" if number else ref.id}
+def _oldest(lists: Mapping[str, Iterable[tuple[str, float]]], count: int) -> list[str]:
+    """Return so many ids in the order of their times. The days of a paused schedule must not hide a failure."""
+    entries = sorted((name == "schedule-paused", time, work_id) for name, ids in lists.items() for work_id, time in ids)
+    return [work_id for _, _, work_id in sorted(entries[:count], key=lambda entry: entry[1:])]

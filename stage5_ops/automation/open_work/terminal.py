@@ -1,6 +1,6 @@
 """Reads and prints open work for commands."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import cast
 
 from dts_client.errors import DtsError
@@ -14,6 +14,7 @@ from stage5_ops.automation.open_work.model import (
     is_certain,
     repair_command,
     superseded_advice,
+    unknown_cause,
 )
 
 PATH = "/api/v1/open-work"
@@ -25,7 +26,7 @@ _REASONS = {
     "schedule-paused": "its schedule was paused",
     "schedule-changed": "lost by a change of its schedule",
     "not-started": "not started by the job that it follows",
-    "unknown": "unknown after a restore",
+    "unknown": "unknown: it may have been done",
 }
 _BECAUSE = {
     "declared": "",
@@ -71,7 +72,7 @@ def read_open_work(api: Http, job_id: str = "") -> OpenWorkList | None:
         return None
 
 
-def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
+def note_open_work(found: OpenWorkList | None, shown: set[str], paused: Collection[str] = ()) -> None:
     """Print a line for the first jobs that are not `shown` yet, and what to do."""
     if not (found and found["total"]):
         return
@@ -83,6 +84,8 @@ def note_open_work(found: OpenWorkList | None, shown: set[str]) -> None:
     listed = [work for row in found["jobs"] for work in row["work"]]
     what = "JOB" if any(not work["run"] for work in listed) else "RUN"
     print_note(f"`dts retry --open` repairs open work, and `dts job close {what} --note TEXT` closes it without a run.")
+    if any(work["jobId"] in paused for work in listed):
+        print_note("A repair takes the work of a paused job only after `dts job resume JOB`.")
     doubtful = [work for work in listed if not is_certain(work)]
     for work in {work["jobId"]: work for work in doubtful if work["supersededBy"]}.values():
         print_note(superseded_advice(work))
@@ -155,10 +158,12 @@ def describe_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
         text += f" for {days}"
     if work["leftOutByPause"]:
         text += f" (left out by {_name_pause(work)})"
-    if why := _REASONS.get(work["reason"]):
+    if work.get("otherSuccess"):
+        text += f" (unknown: {unknown_cause(work)})"
+    elif why := _REASONS.get(work["reason"]):
         text += f" ({why})"
-    if work.get("maybeDone"):
-        text += " (may have been done since the backup)"
+    elif work["reason"] == "failed" and not work["hasRun"]:
+        text += " (failed or rolled back in another workflow)"
     if newer := work.get("supersededBy"):
         text += f" ({newer} has succeeded since)"
     if work["running"]:

@@ -3,9 +3,12 @@
 from dataclasses import replace
 from itertools import islice, takewhile
 
-from common.features.schedules.decision import MOST_LATE, Decision, ScheduleState, decide, decided_until, given_up_runs
+from common.features.schedules.decision import Decision, ScheduleState, decide, decided_until, given_up_runs
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
+
+TIMES_PER_STEP = 20
+"""How many paused times one decision has. One script handles those of many schedules, and must stay short."""
 
 
 def decide_with_pauses(schedule: Schedule, schedule_id: str, state: ScheduleState, now: float) -> Decision:
@@ -14,7 +17,7 @@ def decide_with_pauses(schedule: Schedule, schedule_id: str, state: ScheduleStat
         return decide(schedule, schedule_id, state, now)
     given_up = given_up_runs(schedule, state, now)
     paused = takewhile(lambda time: time <= now and state.is_paused(time), schedule.timing.times(state.last))
-    if due := [PendingRun(time) for time in islice(paused, MOST_LATE)]:
+    if due := [PendingRun(time) for time in islice(paused, TIMES_PER_STEP)]:
         return replace(decided_until(schedule, schedule_id, due[-1].time), due=due, given_up=given_up)
     decision = decide(schedule, schedule_id, state, now)
     if missed := decision.missed:

@@ -29,6 +29,8 @@ class RepairWork(TypedDict):
     run: RunId | None
     number: int | None
     """The number of that run."""
+    runName: NotRequired[str | None]
+    """Its name, if that is known. A run from before a renaming has that of the former job."""
 
 
 class PlannedWork(RepairWork):
@@ -49,7 +51,7 @@ class LeftOutWork(RepairWork):
     choice: NotRequired[str | None]
     """If it runs when a person chooses it: its name in `choose`."""
     notes: NotRequired[list[str]]
-    """The manual runs for its dates that may have done it, as phrases."""
+    """The runs that may have done it, as phrases."""
 
 
 class RepairPlan(TypedDict):
@@ -61,7 +63,7 @@ class RepairPlan(TypedDict):
     notDone: list[LeftOutWork]
     """Days that were cancelled, missed or not started, or are unknown, and that nobody has chosen. The oldest 1,000."""
     more: int
-    """How much further open work does not fit into one repair."""
+    """How much further open work does not fit into one repair. That can include work which was not chosen."""
     moreNotDone: NotRequired[int]
     """How many further days `notDone` does not list."""
 

@@ -17,6 +17,8 @@ from common.store.tasks import TaskStore
 from common.text.phrases import find_phrase, phrase
 from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.open_work.model import WorkCause
+from stage5_ops.automation.open_work.records import Record
+from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.reasons import reason
@@ -55,20 +57,20 @@ class Methods:
         }
         self._known: dict[Hashable, Method] = {}
 
-    def of(self, item: Item, cause: WorkCause | None) -> Method:
-        if item.never_ran:
-            return self._first_run(item)
-        ref = RunRef.parse(item.run)
+    def of(self, item: Item, rule: Rule, record: Record, cause: WorkCause | None) -> Method:
+        ref = None if item.never_ran else RunRef.parse(item.run)
+        if not ref or ref not in self._runs:
+            return self._first_run(item, rule, record)
         run = self._runs.get(ref)
         step = cause["taskId"].removeprefix(ref.id) if cause else ""
         values = frozenset(Work.without_dates(item.params).digests.items())
         doubt = self._doubt(ref, cause)
-        alike = (item.job_id, item.schedule, ref.kind, ref in self._runs, run and run.revision, step, values, doubt)
+        alike = (item.job_id, item.schedule, ref.kind, run and run.revision, step, values, doubt)
         if alike not in self._known:
             try:
                 # As in `start_item`, the repair of an admin may do no more than that of an operator.
                 with acting_as(admin=False):
-                    method = self._examine(item, ref)
+                    method = self._examine(item, rule, ref)
                 self._known[alike] = method._replace(notes=[doubt, *method.notes]) if doubt else method
             except (Rejected, CorruptTask) as error:
                 self._known[alike] = Method(refusal=reason("refused", _refusal(str(error), ref, step)))
@@ -79,13 +81,20 @@ class Methods:
             return Method(refusal=reason("refused-alike"))
         return method
 
-    def _first_run(self, item: Item) -> Method:
+    def _first_run(self, item: Item, rule: Rule, record: Record) -> Method:
+        if partial := record.run("partlyDoneBy"):
+            english = (
+                "{} has done some of its steps, which a new run would repeat. "
+                "Retry that run, or do the other steps manually and close the work"
+            )
+            why = phrase("repairs.steps-done", english, partial["name"])
+            return Method(refusal=reason("refused", why))
         alike = (item.job_id, item.schedule, frozenset(Work.without_dates(item.params).digests.items()))
         if alike not in self._known:
             if len(self._known) >= MOST_EXAMINED:
                 return Method(as_new_run=True)
             try:
-                prepare_first_run(self._store, item)
+                prepare_first_run(self._store, rule, record, item.project)
                 self._known[alike] = Method(as_new_run=True)
             except Rejected as error:
                 self._known[alike] = Method(refusal=reason("refused", str(error)))
@@ -104,10 +113,9 @@ class Methods:
             return phrase("repairs.interrupted", "It timed out or lost its agent, so check whether its work is done.")
         return ""
 
-    def _examine(self, item: Item, ref: RunRef) -> Method:
-        exists = ref in self._runs
-        notes = self._revision_notes(ref) if exists else []
-        if (notes or not exists) and (run := new_run(self._store, item)):
+    def _examine(self, item: Item, rule: Rule, ref: RunRef) -> Method:
+        notes = self._revision_notes(ref)
+        if notes and (run := new_run(self._store, rule, item)):
             admit_run(self._store, run, Way.RUN)
             note = phrase("repairs.new-run", "It starts as a new run of the newest revision, {}.", item.revision)
             return Method(as_new_run=True, notes=[note])

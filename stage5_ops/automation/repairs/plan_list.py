@@ -1,6 +1,6 @@
 """The one list of the plan's page: its rows, their groups, and which begin with a tick."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import get_args
 
@@ -18,9 +18,8 @@ OTHER = "other"
 LARGEST_OPEN_GROUP = 6
 LINES_ON_SCREEN = 17
 _ORDER = (DOUBTFUL, "failed", "missed", "cancelled", *get_args(Reason), OTHER)
-_DOUBTS = ("repairs.other-values", "repairs.earlier-run", "repairs.maybe-done")
-"""The notes which say that the work may be done."""
-_ADVICE = "repairs.use-once"
+_DOUBT = "repairs.other-values"
+"""The note which says that another run may have done the work."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +51,7 @@ class Row:
     @property
     def other_runs(self) -> list[str]:
         """The runs that its doubts are about, like `payout#10`."""
-        return [str(values_of(doubt)[0]) for doubt in self.doubts if id_of(doubt) != "repairs.maybe-done"]
+        return [str(values_of(doubt)[0]) for doubt in self.doubts]
 
     @property
     def notes(self) -> list[str]:
@@ -61,7 +60,7 @@ class Row:
         for note in self.work.get("notes", ()):
             if id_of(note) == "repairs.chosen":
                 notes += values_of(note) if self.origin["reason"] in ("superseded", OTHER) else ()
-            elif id_of(note) not in (*_DOUBTS, _ADVICE):
+            elif id_of(note) != _DOUBT:
                 notes.append(note)
         return notes
 
@@ -87,12 +86,6 @@ class Group:
         return all(row.is_ticked for row in self.runnable)
 
     @property
-    def advice(self) -> list[str]:
-        """The notes about its jobs, which would be the same on several rows."""
-        notes = (note for row in self.rows for note in row.work.get("notes", ()))
-        return list(dict.fromkeys(note for note in notes if id_of(note) == _ADVICE))
-
-    @property
     def dates(self) -> list[str]:
         """The dates that its rows work on, in order."""
         return sorted({date for row in self.rows for date in row.dates})
@@ -114,12 +107,7 @@ def choice_of(work: RepairWork) -> str:
 
 def doubts_of(work: PlannedWork | LeftOutWork) -> list[str]:
     """Return the notes which say that it may have been done."""
-    return doubts_in(work.get("notes", ()))
-
-
-def doubts_in(notes: Iterable[str]) -> list[str]:
-    """Return those of these notes which say that work may have been done."""
-    return [note for note in notes if id_of(note) in _DOUBTS]
+    return [note for note in work.get("notes", ()) if id_of(note) == _DOUBT]
 
 
 def grouped(listed: WorkList, chosen: Collection[str]) -> list[Group]:

@@ -1,23 +1,22 @@
 """Finds out what a repair would run, and what it would leave out. It writes nothing."""
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 from typing import cast
 
 from common.domain.errors import InvalidJob
-from common.features.stage5.jobs.repeat import Repeat, repeat_text
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import in_scope, scope
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.chains import Chains, Params
-from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice
-from stage5_ops.automation.open_work.store import PlannedRun
+from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice, unknown_cause
+from stage5_ops.automation.open_work.record_store import WorkKey
+from stage5_ops.automation.open_work.rules.pieces import Moment, piece_of
 from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.automation.repairs.causes import read_origins
-from stage5_ops.automation.repairs.changed_params import ChangedParams
 from stage5_ops.automation.repairs.documents import (
     LeftOutWork,
     PlannedWork,
@@ -26,14 +25,17 @@ from stage5_ops.automation.repairs.documents import (
     RepairWork,
     WorkList,
 )
-from stage5_ops.automation.repairs.index_store import Entry, WorkIndex, WorkKey, key_of
+from stage5_ops.automation.repairs.index_store import Entry, WorkIndex, key_of
 from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
-from stage5_ops.automation.repairs.repeated import repeated_step, repeats_of
 from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
 from stage5_ops.base.runs import RunRef
 
 MOST_ITEMS = 1000
+_REASONS_IN_LIST = {
+    "schedule-paused": ("schedule-paused", "unknown"),
+    "undone": ("cancelled", "missed", "not-started", "schedule-changed", "unknown"),
+}
 
 
 class Planner:
@@ -44,11 +46,7 @@ class Planner:
         self._chains = Chains(store)
         self._work = WorkIndex(store, scope(), self._chains)
         self._paused = PauseStore(store).paused_jobs()
-        self._changed = ChangedParams(store)
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
-        self._rule = cache(lambda job_id: self._work.rules([job_id])[0])
-        self._follower_states: dict[str, dict[WorkKey, WorkState]] = {}
-        """By the following job, and by the work that leads to it."""
         self._started_by: dict[WorkKey, str] = {}
         """Work that will start as a follower, with the job whose repair leads to it."""
 
@@ -56,13 +54,13 @@ class Planner:
         self, jobs: Sequence[str], runs: Sequence[RunRef], choose: Collection[str], *, followers: bool
     ) -> RepairPlan:
         """Plan the open work of these jobs and runs; with neither, all of it. Raises InvalidJob."""
-        entries = self._entries(jobs, runs)
+        entries = sorted(self._entries(jobs, runs), key=self._is_paused)
         wanted: dict[WorkKey, OpenWork] = {}
         plan = _empty_plan(self._choose_runs(runs, wanted))
         asked = []
         others = []
         for entry in entries:
-            if self._may_take(entry, choose):
+            if _may_take(entry, choose):
                 asked.append(entry.key)
             elif entry.key not in self._in_repairs:
                 others.append(entry.key)
@@ -70,8 +68,9 @@ class Planner:
         others = [key for key in others if key not in wanted]
         for work in self._work.read(others[:MOST_ITEMS]).values():
             self._offer(work, plan)
-        if unlisted := len(others[MOST_ITEMS:]):
+        if unlisted := len(others[MOST_ITEMS:]) + len(plan["notDone"][MOST_ITEMS:]):
             plan["moreNotDone"] = unlisted
+        plan["notDone"] = sorted(plan["notDone"], key=lambda work: work["plannedAt"] or "")[:MOST_ITEMS]
         return self._filled(plan, wanted, followers=followers)
 
     def plan_chosen(self, choices: Collection[str], *, followers: bool) -> RepairPlan:
@@ -89,7 +88,7 @@ class Planner:
         entries = self._entries(jobs, runs) if only is None else self._work.named(only)
         wanted: dict[WorkKey, OpenWork] = {}
         plan = _empty_plan(self._choose_runs(runs, wanted))
-        entries.sort(key=lambda entry: not entry.is_certain)
+        entries.sort(key=lambda entry: (self._is_paused(entry), not entry.may_be_certain))
         wanted |= self._work.read([entry.key for entry in entries[:MOST_ITEMS]])
         plan["more"] = len(entries[MOST_ITEMS:])
         origins = read_origins(self._store, wanted.values())
@@ -99,13 +98,14 @@ class Planner:
         """Return the work of these jobs; with neither jobs nor runs, all of it. Raises InvalidJob."""
         own = set(Names(self._store, scope()).among(jobs))
         for job_id in jobs:
-            if job_id not in own or not (self._chains.job(job_id) or self._schedule(job_id)):
+            exists = self._chains.job(job_id) or self._schedule(job_id)
+            if job_id not in own or not (exists or self._work.entries([job_id])):
                 raise InvalidJob(phrase("repairs.no-job", "there is no job or schedule {}", repr(job_id)))
         return self._work.entries(jobs if jobs or runs else self._work.job_ids(all_reasons=True))
 
-    def _may_take(self, entry: Entry, choose: Collection[str]) -> bool:
-        may_be_superseded = "superseded" in choose and self._rule(entry.key[0])["repair"] == "last"
-        return entry.is_certain or entry.reason in choose or "/".join(entry.key) in choose or may_be_superseded
+    def _is_paused(self, entry: Entry) -> bool:
+        """The days of a long pause must not take the places of work that can run."""
+        return entry.key[0] in self._paused
 
     def _take(
         self, keys: list[WorkKey], choose: Collection[str], wanted: dict[WorkKey, OpenWork], plan: RepairPlan
@@ -148,12 +148,7 @@ class Planner:
                 items.append(replace(now, as_new_run=item.as_new_run, options=item.options))
             elif in_scope(project := names.project(item.job_id)):
                 items.append(replace(item, project=project))
-        self._read_followers(items)
-        return sorted(map(self._with_follower_days, items), key=lambda item: item.order)
-
-    def _with_follower_days(self, item: Item) -> Item:
-        known = filter(None, self._followers(item).values())
-        return replace(item, follower_days={state["jobId"]: state["workId"] for state in known if state["dated"]})
+        return sorted(items, key=lambda item: item.order)
 
     def _choose_runs(self, runs: Sequence[RunRef], chosen: dict[WorkKey, OpenWork]) -> Iterator[LeftOutWork]:
         """Add the open work of these runs to `chosen`, and yield those that will not run themselves."""
@@ -202,64 +197,55 @@ class Planner:
 
     def _add_all(self, items: Sequence[Item], works: Mapping[WorkKey, OpenWork], plan: RepairPlan) -> None:
         methods = Methods(self._store, self._chains, items)
-        possible: list[tuple[Item, Method]] = []
+        records = self._work.records([(item.job_id, item.work_id) for item in items])
         # Leaders are judged first, because they can start the work of their followers.
         for item in sorted(items, key=lambda item: len(item.leaders)):
-            work = works[item.job_id, item.work_id]
-            why = self._obstacle(item, work)
-            method = Method(refusal=why) if why else methods.of(item, work["cause"])
-            notes = list(_doubts(work))
-            possible.append(
-                (replace(item, as_new_run=method.as_new_run), method._replace(notes=[*notes, *method.notes]))
+            key = (item.job_id, item.work_id)
+            work = works[key]
+            why = self._obstacle(item, work) if key in records else reason("settled")
+            method = (
+                Method(refusal=why)
+                if why
+                else methods.of(item, self._work.rule(item.job_id), records[key], work["cause"])
             )
-        startable = [item for item, method in possible if not method.refusal]
-        repeats = repeats_of(self._store, startable)
-        self._read_followers(startable)
-        for item, method in possible:
-            if why := self._add(item, method, repeats.get(item.key, ()), plan["runs"]):
-                notes = list(self._changed.notes(item))
-                plan["leftOut"].append({**work_document(item), "reason": why, "choice": None, "notes": notes})
+            if method.refusal:
+                notes = list(_other_success(work))
+                plan["leftOut"].append(
+                    {**work_document(item), "reason": method.refusal, "choice": None, "notes": notes}
+                )
+            else:
+                notes = [*_doubts(work), *method.notes]
+                plan["runs"].append(self._planned(replace(item, as_new_run=method.as_new_run), notes))
 
     def _obstacle(self, item: Item, work: OpenWork) -> RepairReason | None:
+        key = (item.job_id, item.work_id)
+        if leader := self._started_by.get(key):
+            return reason("follows", leader)
+        if not (item.revision if work["kind"] == "job" else self._schedule(item.job_id)):
+            return reason("removed")
         if item.job_id in self._paused:
             return reason("paused")
+        if not item.run and to_seconds(item.planned_at) > self._chains.now:
+            # Its leader's day was closed in advance.
+            return reason("early")
         if running := work["running"]:
             return reason("running", running["name"])
-        if other := work.get("partlyDoneBy"):
+        if other := work["partlyDoneBy"]:
             return reason("partly-done", other)
-        if repair_id := self._in_repairs.get((item.job_id, item.work_id)):
-            return reason("in-repair", repair_id)
-        return self._changed.obstacle(item)
+        return reason("in-repair", self._in_repairs[key]) if key in self._in_repairs else None
 
-    def _add(
-        self, item: Item, method: Method, repeats: Sequence[Repeat], planned: list[PlannedWork]
-    ) -> RepairReason | None:
-        """Add it to `planned`, or return why it is left out."""
-        if leader := self._started_by.get((item.job_id, item.work_id)):
-            return reason("follows", leader)
-        if method.refusal:
-            return method.refusal
-        if why := repeated_step(self._store, repeats, is_retry=not item.as_new_run):
-            return reason("refused", why)
+    def _planned(self, item: Item, notes: Sequence[str]) -> PlannedWork:
+        """Return work that will run, and note the work of its followers as started."""
         followers = self._followers(item)
-        for repeat in repeats:
-            if (
-                repeat["place"] == "follower"
-                and repeat["jobId"] in followers
-                and not repeat.get("once")
-                and repeat["state"] in ("done", "running")
-            ):
-                return reason("repeats", repeat["run"])
-        started = {(state["jobId"], state["workId"]): state["dated"] for state in followers.values() if state}
-        for key, counts in started.items():
-            if counts and key in self._started_by:
-                return reason("repeats", key[0])
-        self._started_by |= dict.fromkeys(started, item.job_id)
-        notes = [*self._changed.notes(item), *method.notes, *map(repeat_text, repeats), *self._other_notes(item)]
         paused = self._paused.keys() & followers
         starting = [job_id for job_id in followers if paused.isdisjoint([job_id, *self._chains.leaders(job_id)])]
-        planned.append({**work_document(item), "key": item.key, "followers": starting, "notes": notes})
-        return None
+        for job_id, params in self._follower_values(item).items():
+            rule = self._work.rule(job_id)
+            moment = Moment(self._chains.now, rule.zone_for(params), to_seconds(item.planned_at))
+            if job_id in starting and (piece := piece_of(rule, params, moment)):
+                self._started_by[job_id, piece.work_id] = item.job_id
+        notes = [*notes, *self._other_notes(item)]
+        return {**work_document(item), "key": item.key, "followers": starting, "notes": notes}
 
     @cached_property
     def _in_repairs(self) -> dict[WorkKey, str]:
@@ -272,29 +258,16 @@ class Planner:
                     waiting[item.job_id, item.work_id] = repair.repair_id
         return waiting
 
-    def _followers(self, item: Item) -> dict[str, WorkState | None]:
-        """Return the jobs that will follow, each with the state of its work if that is known.
-
-        A retried run does not get the followers that were added later.
-        """
-        followers: dict[str, WorkState | None] = {}
+    def _followers(self, item: Item) -> list[str]:
+        """Return the jobs that will follow. A retried run does not get the followers that were added later."""
+        followers = []
         for job_id in item.followers:
             job = self._chains.job(job_id)
             leader = self._chains.leaders(job_id)[0]
             is_newer = job and not item.as_new_run and job.created_at > item.failed_at
             if leader in followers or (leader == item.job_id and not is_newer):
-                followers[job_id] = self._follower_states.get(job_id, {}).get((item.job_id, item.work_id))
+                followers.append(job_id)
         return followers
-
-    def _read_followers(self, items: Sequence[Item]) -> None:
-        """Read the state of the work that their followers would do, with one request for each following job."""
-        wanted: dict[str, dict[WorkKey, Params]] = defaultdict(dict)
-        for item in items:
-            for job_id, params in self._follower_values(item).items():
-                wanted[job_id][item.job_id, item.work_id] = params
-        for job_id, values in wanted.items():
-            states = self._work.of_planned(job_id, [PlannedRun(params) for params in values.values()])
-            self._follower_states[job_id] = dict(zip(values, states, strict=True))
 
     def _follower_values(self, item: Item) -> dict[str, Params]:
         """Return the values of its followers, as far as they are known now."""
@@ -305,7 +278,7 @@ class Planner:
         # A follower's own `today` or `yesterday` counts from the repair, and not from the day that is repaired.
         english = "Its follower {} gets {}, which this run does not pass on. Check that this is the right day."
         for job_id, params in self._follower_values(item).items():
-            for name in self._rule(job_id)["days"]:
+            for name in self._work.rule(job_id).days:
                 if (day := params.get(name)) and day not in item.params.values():
                     yield phrase("repairs.other-day", english, job_id, f"{name}={day}")
         job = self._chains.job(item.job_id)
@@ -325,11 +298,12 @@ def work_document(item: Item) -> RepairWork:
     return RepairWork(
         jobId=item.job_id,
         workId=item.work_id,
-        leftOutByPause=item.never_ran and CHOSEN not in item.options,
+        leftOutByPause=item.never_ran and not item.run and CHOSEN not in item.options,
         params=item.params,
         plannedAt=item.planned_at or None,
         run=RunRef.parse(item.run).document() if item.run else None,
         number=item.number or None,
+        runName=item.run_name or None,
     )
 
 
@@ -337,16 +311,29 @@ def _empty_plan(left_out: Iterable[LeftOutWork] = ()) -> RepairPlan:
     return RepairPlan(runs=[], leftOut=list(left_out), notDone=[], more=0)
 
 
+def _may_take(entry: Entry, choose: Collection[str]) -> bool:
+    """Return whether a plan takes this work, as far as its list shows that."""
+    has_chosen_reason = any(name in choose for name in _REASONS_IN_LIST.get(entry.list_name, ()))
+    return entry.may_be_certain or has_chosen_reason or "/".join(entry.key) in choose
+
+
 def _why_uncertain(work: OpenWork) -> RepairReason:
+    if work["reason"] == "unknown":
+        return reason("unknown", unknown_cause(work))
     return reason(work["reason"], superseded_advice(work) if work["supersededBy"] else "")
 
 
 def _doubts(work: OpenWork) -> Iterator[str]:
-    if not is_certain(work):
+    if work.get("otherSuccess"):
+        yield from _other_success(work)
+    elif not is_certain(work):
         yield phrase("repairs.chosen", "Chosen, although {}", _why_uncertain(work)["text"])
-    if work.get("maybeDone"):
-        english = "It may have been done since the backup, by the old server. Check that, and close it if it is done."
-        yield phrase("repairs.maybe-done", english)
+
+
+def _other_success(work: OpenWork) -> Iterator[str]:
+    if other := work.get("otherSuccess"):
+        english = "{} succeeded for this day with other values. Check whether that was the same work."
+        yield phrase("repairs.other-values", english, other)
 
 
 def _why_not_open(state: WorkState | None) -> RepairReason:

@@ -15,31 +15,23 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "schedule-paused": phrase("repairs.schedule-paused", "its schedule was paused"),
         "schedule-changed": phrase("repairs.schedule-changed", "its schedule was changed before it had a run"),
         "not-started": phrase("repairs.not-started", "the job that it follows did not start it"),
-        "unknown": phrase("repairs.after-restore", "the old server may have done it since the backup"),
+        "unknown": subject,
         "refused-alike": phrase("repairs.refused-alike", "refused for the same reason as earlier work of this job"),
         "busy": phrase("repairs.busy", "waits for the end of {}", subject),
         "follower": phrase("repairs.follower", "waits for its follower {}", subject),
         "full": phrase("flow.full", "too many tasks wait"),
         "running": phrase("repairs.running", "{} is doing this work", subject),
         "done": phrase("repairs.done", "done by {}", subject),
-        "done-changed": subject,
-        "partly-done": phrase(
-            "repairs.partly-done", "{0} has done some of its steps since; retry {0} instead", subject
-        ),
+        "partly-done": phrase("repairs.partly-done", "{0} has done some of its steps; retry {0} instead", subject),
         "closed": phrase("repairs.closed", "closed with the note: {}", subject),
         "settled": phrase("repairs.settled", "it was done or closed meanwhile"),
         "same": phrase("repairs.same", "the same work as {}", subject),
         "in-repair": phrase("repairs.in-repair", "it waits in the repair {}", subject),
         "not-open": phrase("repairs.not-open", "it is not open work of a schedule; retry it by itself if you need it"),
-        "gone": phrase("repairs.gone", "it has no run to retry; start one with the same parameters, or close the work"),
+        "gone": phrase("repairs.gone", "it has no run to retry, and its schedule can't start it again; close the work"),
+        "early": phrase("repairs.early", "its time has not come yet"),
+        "removed": phrase("repairs.removed", "its job or schedule was removed; add that again, or close the work"),
         "follows": phrase("repairs.follows", "the repair of {} starts it as a follower", subject),
-        "repeats": phrase(
-            "repairs.repeats",
-            "a follower would repeat the work of {}. Repair it without its followers (--no-followers), "
-            "retry it by itself if you want the follower again, or close the work. "
-            "If the follower counts its own day, pass the date on in its `after.params` with `from`, and repair again",
-            subject,
-        ),
         "failed-again": phrase("repairs.failed-again", "it has failed again since the plan was shown"),
         "changed": phrase("repairs.changed", "its job or schedule was changed since the plan was shown"),
         "earlier-failed": phrase(

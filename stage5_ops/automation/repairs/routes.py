@@ -4,7 +4,7 @@ from pydantic import Field
 
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND
+from stage4_api.api.problems import INVALID_BODY, INVALID_JOB, NOT_FOUND
 from stage4_api.api.requests import Condition, json_body
 from stage4_api.api.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.open_work.routes import ClosedWork, WorkToClose
@@ -108,6 +108,7 @@ ROUTES = [
         ResponseSpec("What was closed.", ClosedWork),
         body=json_body(WorkToClose),
         about="Close open work of a job with a note, so that no repair runs it.",
+        problems=(INVALID_JOB,),
         tag=TAG,
     ),
     plain_route(StoreRepairs.start_repair, _REPAIR, body=json_body(NewRepair), problems=(INVALID_BODY,), tag=TAG),

@@ -87,7 +87,7 @@ class Repairer(Service):
                 answer = start_item(self._store, item, ticket, by)
                 if answer is Answer.OK:
                     return Progress("running")
-                if item.never_ran and answer is Answer.STALE_STATE:
+                if item.as_new_run and answer is Answer.STALE_STATE:
                     # The next step builds the run again.
                     return progress
                 new = self._refused(ticket, progress, answer)

@@ -20,11 +20,13 @@ from common.text.timestamps import to_seconds
 from stage5_ops.agents.http.program.messages import MAY_GO_ON
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import scheduled_run
-from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
-from stage5_ops.automation.repairs.changed_params import ChangedParams
+from stage5_ops.automation.open_work.model import unknown_cause
+from stage5_ops.automation.open_work.rules.pieces import scheduled_piece
+from stage5_ops.automation.open_work.rules.rule import Rule
+from stage5_ops.automation.open_work.starts import scheduled_start, with_piece
+from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
-from stage5_ops.automation.repairs.repeated import repeated_step, repeats_of
-from stage5_ops.automation.repairs.store import Item
+from stage5_ops.automation.repairs.store import CHOSEN, Item
 from stage5_ops.base.runs import RunRef
 
 INTERRUPTED = (Reason.TIMEOUT, Reason.AGENT_LOST, Reason.AGENT_STOPPED, Reason.FENCED)
@@ -32,22 +34,31 @@ INTERRUPTED = (Reason.TIMEOUT, Reason.AGENT_LOST, Reason.AGENT_STOPPED, Reason.F
 
 def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
     """Start it, unless its script finds an obstacle. Raises Rejected and Unavailable."""
+    work = OpenWorkStore(store)
+    rule = work.rule(item.job_id)
+    record = work.records([(item.job_id, item.work_id)]).get((item.job_id, item.work_id))
+    if not record:
+        return Answer.FENCED
+    if record.other_success and CHOSEN not in item.options:
+        # The scripts see only the work's own record.
+        raise InvalidJob(unknown_cause(work.open_work(record)))
     # A replaced revision gets secrets only if an admin retries that one run by its id.
     with acting_as(admin=False):
-        if obstacle := ChangedParams(store).obstacle(item):
-            raise InvalidJob(obstacle["text"])
-        if why := repeated_step(store, repeats_of(store, [item])[item.key], is_retry=not item.as_new_run):
-            raise InvalidJob(why)
-        if item.never_ran:
-            return prepare_first_run(store, item)(ticket, by)
+        if item.never_ran or (item.as_new_run and not _has_stored_run(store, item)):
+            return prepare_first_run(store, rule, record, item.project)(ticket, by)
         if item.as_new_run:
-            return _start_new_run(store, item, ticket, by)
+            return _start_new_run(store, rule, item, ticket, by)
         task_ids = retried_ids(store, item)
         if not task_ids:
             _check_machines(store, item)
             return Answer.NOT_FOUND
         admit_retry(store, task_ids)
         return store.retry_together(task_ids, by, bound=store.pending_bound, repair=ticket)[0]
+
+
+def _has_stored_run(store: TaskStore, item: Item) -> bool:
+    ref = RunRef.parse(item.run)
+    return bool(store.get(ref.id) if ref.kind == "task" else store.workflows([ref.id])[0])
 
 
 def _check_machines(store: TaskStore, item: Item) -> None:
@@ -69,7 +80,7 @@ def retried_ids(store: TaskStore, item: Item) -> list[str]:
     return [task_id_of(ref.id, task.name) for task in tasks_to_retry(steps)]
 
 
-def new_run(store: TaskStore, item: Item) -> Submission | None:
+def new_run(store: TaskStore, rule: Rule, item: Item) -> Submission | None:
     """Return what a backfill of its planned time would run today, if that can take the place of a retry.
 
     It must be the same work, and a single task: a new run would repeat the steps and subtasks that have succeeded.
@@ -77,13 +88,12 @@ def new_run(store: TaskStore, item: Item) -> Submission | None:
     if not item.run or RunRef.parse(item.run).kind != "task":
         return None
     (stored,) = store.schedules([item.schedule])
-    time = int(to_seconds(item.planned_at))
+    schedule = rule.schedule(item.schedule)
+    turn = PendingRun(int(to_seconds(item.planned_at)), BACKFILL)
+    if not (stored and schedule) or scheduled_piece(rule, schedule, turn.time).work_id != item.work_id:
+        return None
     try:
-        if not stored or stored.schedule.job != item.job_id:
-            return None
-        run = scheduled_run(
-            stored_jobs(store), stored.schedule, item.schedule, PendingRun(time, BACKFILL), stored.due.trust
-        )
+        run = scheduled_run(stored_jobs(store), stored.schedule, item.schedule, turn, stored.due.trust)
     except InvalidSchedule:
         return None
     if not isinstance(run, Submission) or run.submits or not run.job_run:
@@ -91,8 +101,8 @@ def new_run(store: TaskStore, item: Item) -> Submission | None:
     failed = store.get(RunRef.parse(item.run).id)
     if failed and (failed.spec.submits or must_keep_id(store, failed)):
         return None
-    (work,) = OpenWorkStore(store).of_planned(item.job_id, [PlannedRun(run.job_run.params, time)])
-    return run.in_project(item.project) if work["workId"] == item.work_id else None
+    start = scheduled_start(stored.schedule, item.schedule, turn)
+    return with_piece(store, rule, run.in_project(item.project), start)
 
 
 def must_keep_id(store: TaskStore, task: Task) -> bool:
@@ -105,8 +115,8 @@ def must_keep_id(store: TaskStore, task: Task) -> bool:
     return any(why in INTERRUPTED or MAY_GO_ON in (error or "") for why, error in ends)
 
 
-def _start_new_run(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
-    run = new_run(store, item)
+def _start_new_run(store: TaskStore, rule: Rule, item: Item, ticket: str, by: str) -> Answer:
+    run = new_run(store, rule, item)
     if not (run and run.job_run):
         return Answer.CONFLICT
     ids = IdGenerator(SystemClock())

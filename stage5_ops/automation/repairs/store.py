@@ -38,13 +38,12 @@ class Item:
     run: str = ""
     """The `RunRef.member` of the failed run."""
     number: int = 0
+    run_name: str = ""
     never_ran: bool = False
-    """Whether it has no run, for example because a pause has left it out."""
+    """Whether it has no run to retry, for example because a pause has left it out."""
     leaders: Sequence[str] = ()
     """The jobs that its job follows, the nearest first."""
     followers: Sequence[str] = ()
-    follower_days: dict[str, str] = field(default_factory=dict)
-    """The ids of the work that they will do, by job, if each counts and is known."""
     options: Sequence[str] = ()
     """CHOSEN if only a person's choice lets it run, and NO_FOLLOWERS."""
 
@@ -64,6 +63,7 @@ class Item:
             schedule=work["schedule"],
             run=RunRef.of(run).member if run else "",
             number=(run["number"] or 0) if run else 0,
+            run_name=run["name"] if run else "",
             never_ran=not work["hasRun"],
         )
 
@@ -124,8 +124,8 @@ class StoredRepair:
 
     def item(self, position: int) -> Item:
         values = json.loads(self.fields[f"item:{position}"])
-        # Earlier releases stored whether an admin had started the repair.
-        values.pop("admin", None)
+        # Repairs that earlier releases have stored have further fields.
+        values = {name: value for name, value in values.items() if name in Item.__dataclass_fields__}
         return Item(**values, options=self.fields.get(f"options:{position}", "").split())
 
     def progress(self, position: int) -> Progress:

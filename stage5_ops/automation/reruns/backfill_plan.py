@@ -9,9 +9,9 @@ from common.features.schedules.runs import BACKFILL, PendingRun
 from common.features.schedules.stage5 import with_calendar
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import parse_time
-from common.features.stage5.jobs.repeat import repeat_text
+from common.features.stage5.jobs.once import schedule_command, with_advice
 from common.store.tasks import TaskStore
-from stage5_ops.automation.reruns.backfills import backfill_warnings, repeated_turns, skipped_turns
+from stage5_ops.automation.reruns.backfills import backfill_warnings, skipped_turns
 
 
 class PlannedTime(TypedDict):
@@ -21,8 +21,8 @@ class PlannedTime(TypedDict):
     local: str
     runId: str
     """The id that its task or workflow would get."""
-    action: Literal["run", "repeat", "skip"]
-    """`repeat`: it runs, and does work a second time. `skip`: the job's `once` prevents that."""
+    action: Literal["run", "skip"]
+    """`skip`: its work is done, in progress or closed, or may be done."""
     otherRun: str | None
     """The run that has done the work or is doing it, like pay#4."""
     reason: str
@@ -44,7 +44,7 @@ def plan_of(
     period = backfill_runs(with_calendar(store, record.schedule), parse_time(first), end, MOST_FILLED)
     turns = [PendingRun(parse_time(time["utc"]), BACKFILL) for time in missing]
     skipped = skipped_turns(store, record, turns)
-    repeated = repeated_turns(store, record, turns)
+    command = schedule_command(record.schedule_id, record.schedule.job)
     times = []
     for time, turn in zip(missing, turns, strict=True):
         run_id = turn.run_of(record.schedule_id)
@@ -52,9 +52,7 @@ def plan_of(
             utc=time["utc"], local=time["local"], runId=run_id, action="run", otherRun=None, reason=""
         )
         if skip := skipped.get(turn):
-            planned |= {"action": "skip", "otherRun": skip.other_run or None, "reason": skip.reason}
-        elif repeats := repeated.get(turn):
-            reason = "; ".join(map(repeat_text, repeats))
-            planned |= {"action": "repeat", "otherRun": repeats[0]["run"] or None, "reason": reason}
+            reason = with_advice(skip.reason, command)
+            planned |= {"action": "skip", "otherRun": skip.other_run or None, "reason": reason}
         times.append(planned)
     return BackfillPlan(times=times, warnings=backfill_warnings(store, record, period, []))

@@ -11,7 +11,6 @@ from common.domain.errors import AlreadyDone, DtsError, Rejected
 from common.domain.status import Status
 from common.features.operations.declarations import retry_once, role_of
 from common.features.queries.answers import TaskDocument
-from common.features.stage5.jobs.repeat import repeat_text
 from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import first_failure, step_name
 from stage4_api.api.requests import parse_path
@@ -117,4 +116,3 @@ PAGES = [
     PageRoute("GET", "/workflows/<workflow_id>/rerun", role_of(Reruns.plan_rerun), show_rerun),
     PageRoute("POST", "/workflows/<workflow_id>/rerun", role_of(Reruns.rerun), start_rerun),
 ]
-TEMPLATE_GLOBALS = {"repeat_text": repeat_text}

@@ -1,25 +1,16 @@
-"""Retries the runs of jobs: in their order, with warnings of repeated work, and perhaps without followers."""
+"""Retries the runs of jobs: in their order, and perhaps without followers."""
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 
-from common.domain.errors import DtsError
 from common.domain.status import Answer
 from common.domain.task import Task
 from common.domain.tracing import acting_as, caller
 from common.features.schedules.runs import PendingRun
-from common.features.stage5.jobs.repeat import Repeat
-from common.features.stage5.teams.stored_run import StoredRun
-from common.features.workflows.operations import retry_failed
-from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds_or_zero
-from stage5_ops.automation.jobs.repeats import Repeats
-from stage5_ops.automation.reruns.store import add_repeats
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.scheduled_ids import SCHEDULED_ID
-from stage5_ops.base.store.runs import read_runs
 
 Age = tuple[str, float, int]
 """A run's job, its planned time or else its creation, and its number."""
@@ -28,23 +19,11 @@ Age = tuple[str, float, int]
 def retry_tasks(store: TaskStore, task_ids: Sequence[str], by: str, followers: bool = True) -> list[Answer]:
     """Retry tasks, those of one job oldest first. The answers are in the order of `task_ids`."""
     tasks = list(store.get_many_or_errors(task_ids))
-    runs = {task.task_id: run_of(task) for task in tasks if isinstance(task, Task) and task.job}
-    repeats = Repeats(store).of_retries(list(set(runs.values())), followers=followers)
     order = task_order(tasks)
     ordered = [task_ids[at] for at in order]
     retried = store.retry(ordered, by) if followers else _retry_without_followers(store, ordered, by)
     answers = dict(zip(order, retried, strict=True))
-    started = {runs.get(task_ids[at]) for at, answer in answers.items() if answer is Answer.OK}
-    _warn(store, {run: found for run, found in repeats.items() if run in started})
     return [answers[at] for at in range(len(task_ids))]
-
-
-def retry_workflow(store: TaskStore, stored: StoredWorkflow, by: str, bound: int = 0, followers: bool = True) -> Answer:
-    """See `retry_failed`."""
-    repeats = Repeats(store).of_retries([RunRef("workflow", stored.workflow_id)], followers=followers)
-    answer = retry_failed(store, stored, by, bound=bound, followers=followers)
-    _warn(store, repeats if answer is Answer.OK else {})
-    return answer
 
 
 def run_of(task: Task) -> RunRef:
@@ -58,16 +37,6 @@ def _retry_without_followers(store: TaskStore, task_ids: Sequence[str], by: str)
     bound = 0 if is_single else store.pending_bound
     with acting_as(admin=is_single and caller.get().trusted):
         return [store.retry_together([task_id], by, bound=bound, followers=False)[0] for task_id in task_ids]
-
-
-def _warn(store: TaskStore, repeats: Mapping[RunRef, Sequence[Repeat]]) -> None:
-    # The retries are stored, so the call succeeds without the warnings.
-    with suppress(DtsError):
-        check = Repeats(store)
-        for run, found in repeats.items():
-            if found:
-                (stored,) = read_runs(store, [run], StoredRun.job_id, strict=False)
-                add_repeats(store, run, check.lines(stored.job_id, found))
 
 
 def task_order(tasks: Sequence[object]) -> list[int]:

@@ -59,7 +59,7 @@ class Delivery:
     @classmethod
     def of(cls, document: dict[str, Any]) -> Self:
         """The reverse of `document`."""
-        fields = document | {"body": b64decode(document["body"])}
+        fields: dict[str, Any] = document | {"body": b64decode(document["body"])}
         return cls(**fields)
 
 

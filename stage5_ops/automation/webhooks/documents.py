@@ -1,9 +1,8 @@
 """The JSON objects that the operations on webhooks return, and the REST API sends."""
 
-from typing import Annotated, Literal, NotRequired, final
+from typing import Annotated, Literal, NotRequired, TypedDict, final
 
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from common.domain.parsing.names import TaskId
 from common.features.workflows.workflow import WorkflowId

@@ -40,7 +40,7 @@ class Payload:
         self._delivery, body = delivery, delivery.content()
         try:
             self._document: Any = json.loads(text_of(body), parse_float=_Decimal)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             self._document = _MISSING
 
     @property

@@ -15,8 +15,7 @@ from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import REFUSED
 from common.features.audit.recording import ALL_NEW_WORK, AuditRecorder, audit_entry
-from common.features.stage5.jobs.once import obstacle_of
-from common.features.stage5.jobs.repeat import repeat_text
+from common.features.stage5.jobs.once import obstacle_of, with_advice
 from common.process.failpoints import failpoint
 from common.store.tasks import TaskStore
 from common.text.phrases import id_of, in_sequence, phrase
@@ -155,10 +154,7 @@ class HookReceiver:
             return _failed("INVALID_JOB", str(error))
         if run["answer"] in (Answer.OK, Answer.SAME):
             failpoint("hook-run-created")
-            answer = self._settle(start, RunRef.of(run), request)
-            if answer["outcome"] == Outcome.STARTED and "repeats" in run:
-                answer["reason"] = in_sequence(map(repeat_text, run["repeats"]))
-            return answer
+            return self._settle(start, RunRef.of(run), request)
         if run["answer"] == Answer.SHUT:
             return _failed("JOB_PAUSED", _PAUSED)
         if run["answer"] == INVALID:
@@ -221,9 +217,9 @@ def _why_no_run(hook: Hook, payload: Payload, claim: Claim) -> Details | None:
 def _already_done(refusal: AlreadyDone) -> Details:
     """It has no `code`, so the sender gets 200. Repeating the delivery at once would not help."""
     obstacle = obstacle_of(refusal)
-    outcome = Outcome.FAILED if obstacle.state in ("unknown", "forgotten") else Outcome.REPEATED
+    outcome = Outcome.FAILED if obstacle.state in ("partial", "unknown", "forgotten") else Outcome.REPEATED
     earlier = RunRef.parse(obstacle.run).document() if obstacle.run else {}
-    return {"outcome": outcome, "reason": str(refusal), **cast(Details, earlier)}
+    return {"outcome": outcome, "reason": with_advice(str(refusal)), **cast(Details, earlier)}
 
 
 def _failed(code: str, reason: str) -> Details:

@@ -6,7 +6,7 @@ fields are ignored. conversion.py converts between these models and the domain's
 
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Annotated, Any, Generic, Literal, Self, TypeVar
+from typing import Annotated, Any, Literal, Self, TypeVar
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, StringConstraints, model_validator
 from pydantic.alias_generators import to_camel
@@ -480,7 +480,7 @@ A = TypeVar("A", bound=Model)
 
 
 @dataclass(frozen=True)
-class Call(Generic[Q, A]):
+class Call[Q: Model, A: Model]:
     """One kind of request. All can be repeated safely."""
 
     name: str

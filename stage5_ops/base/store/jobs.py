@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import Field, flag_field, number_field, optional_field, text_field
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.field_reads import read_fields, read_row
@@ -32,6 +33,8 @@ class JobHash:
     last_skip_json = text_field("lastSkip")
     needs_admin = flag_field("secrets")
     """Whether it has secrets, an approval or a hook."""
+    day_zone = text_field("dayZone")
+    """The time zone of its schedules, also of separate ones; '' without any."""
     is_typed = flag_field("typed")
     """Whether its revision was written by a release in which functions get parameters as their annotated types."""
     last_untyped = number_field("lastUntyped")
@@ -61,3 +64,9 @@ def field_of_jobs(store: TaskStore, field: Field[str], scope: frozenset[str] | N
     job_ids = Names(store, scope).listed(JobKeys(store.keys).all, "set")
     jobs = zip(job_ids, read_jobs(store, job_ids, JobHash.is_valid, field, strict=False), strict=True)
     return {job_id: job.fields.get(field.name, "") if job.is_valid else "" for job_id, job in jobs}
+
+
+def read_followers(store: TaskStore, job_id: str) -> list[str]:
+    """Return the jobs that name this one in `after`, sorted. Raises Unavailable."""
+    with redis_errors():
+        return sorted(map(str, store.redis.smembers(JobKeys(store.keys).followers(job_id))))

@@ -140,6 +140,8 @@ class StoredTask(StoredRun):
     """The steps that it rolls back, with blanks between them."""
     reached = text_field("reached")
     """With `onEach: {reached: STEP}`: the task of STEP for the same machine."""
+    group = text_field("group")
+    """The step with `shards`, `onEach` or `forEach` of which it is a part."""
     item_of = text_field("itemOf")
     is_item = mark_field("itemOf")
     title = optional_field("title")

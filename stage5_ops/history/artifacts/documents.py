@@ -1,9 +1,8 @@
 """The JSON objects that the operations on files return, and the REST API sends."""
 
-from typing import Annotated, Literal, NotRequired
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from stage5_ops.base.agent_api.artifact_protocol import Skip, State
 

@@ -1,6 +1,6 @@
 """Bundles in REST and RPC."""
 
-from typing_extensions import TypedDict
+from typing import TypedDict
 
 
 class BundleFile(TypedDict):

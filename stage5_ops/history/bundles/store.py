@@ -43,7 +43,7 @@ class BundleIndex:
     def __init__(self, store: TaskStore) -> None:
         self._redis, self._scripts = store.redis, Scripts(store.redis, store.keys, f"{__package__}.scripts")
         self._keys = [store.keys.namespace + name for name in KEYS]
-        self._stored, self._used, self._trash, self._lost, self._owners = self._keys
+        self._stored, self._used, self._trash, self._lost, self._owners, self._searched, self._timed = self._keys
 
     def get(self, bundle_id: str) -> BundleObject | None:
         with redis_errors():
@@ -57,6 +57,25 @@ class BundleIndex:
     def add(self, stored: BundleObject, *, only_found: bool = False) -> None:
         """Record an object after it was written; see add.lua."""
         self._scripts.call("add", "", self._keys, [stored.bundle_id, stored.name, int(only_found)])
+
+    def reads_time(self, bundle_id: str) -> bool:
+        """Return whether a file of a bundle names TASK_SCHEDULED_AT. That is False until it has been searched."""
+        with redis_errors():
+            return bool(self._redis.sismember(self._timed, bundle_id))
+
+    def note_reads_time(self, bundle_id: str) -> None:
+        with redis_errors():
+            self._redis.sadd(self._timed, bundle_id)
+
+    def note_searched(self, bundle_id: str) -> None:
+        with redis_errors():
+            self._redis.sadd(self._searched, bundle_id)
+
+    def unsearched(self) -> list[str]:
+        """Return the ids of the bundles that have yet to be searched for TASK_SCHEDULED_AT."""
+        with redis_errors():
+            stored = {str(bundle_id) for bundle_id, _ in self._redis.hscan_iter(self._stored, count=1000)}
+            return sorted(stored.difference(self._redis.sscan_iter(self._searched, count=1000) if stored else ()))
 
     def renew(self, bundle_ids: Collection[str]) -> list[str]:
         """Keep these bundles for another grace time. Returns those that are not stored."""

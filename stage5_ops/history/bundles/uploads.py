@@ -14,6 +14,7 @@ from stage5_ops.history.archive.objects import MissingObject, ObjectStore
 from stage5_ops.history.archive.objects.names import UPLOADS
 from stage5_ops.history.archive.reading.guard import Guard
 from stage5_ops.history.bundles.ownership import may_read, owner_for
+from stage5_ops.history.bundles.scheduled_time import reads_time
 from stage5_ops.history.bundles.store import BundleIndex, BundleObject
 
 
@@ -99,16 +100,20 @@ class BundleUploads:
         try:
             if hashlib.sha256(packed).hexdigest() != upload.sha256:
                 raise InvalidBundle("packedSha256: does not match the pieces; send them again")
-            for _ in Reader(upload.bundle_id, io.BytesIO(packed)).files():
-                pass
+            is_timed = reads_time(Reader(upload.bundle_id, io.BytesIO(packed)))
         except InvalidBundle:
             self._objects.delete_prefix(upload.prefix)
             raise
+        if is_timed:
+            self._index.note_reads_time(upload.bundle_id)
         # Replacing the object would break the downloads of another project that has the same files.
         if not self._claim_stored(upload):
             stored = BundleObject.new(upload.bundle_id, upload.sha256, upload.size)
             self._objects.put(stored.name, packed)
             failpoint("bundle-written")
+            # Jobs may name a bundle that is stored already, so their rules are left to the search for old bundles.
+            if not self._index.get(upload.bundle_id):
+                self._index.note_searched(upload.bundle_id)
             self._index.add(stored)
             self._index.claim([upload.bundle_id], owner_for(upload.projects))
         self._objects.delete_prefix(upload.prefix)

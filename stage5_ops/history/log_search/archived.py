@@ -40,7 +40,7 @@ class ArchiveSearch:
                 return found, candidate.entry.cursor
         return found, following
 
-    def _candidates(self, limit: int, cursor: str, database: "ArchiveDatabase") -> tuple[list[Candidate], str]:
+    def _candidates(self, limit: int, cursor: str, database: ArchiveDatabase) -> tuple[list[Candidate], str]:
         # Only task-managers load SQLAlchemy.
         from stage5_ops.history.archive.sql.text_search import TextSearch
 

@@ -34,7 +34,7 @@ def with_archived(
         return live
     whole, (time, member) = query.detail == "whole", query.after
 
-    def read(database: "ArchiveDatabase") -> dict[str, RunPage]:
+    def read(database: ArchiveDatabase) -> dict[str, RunPage]:
         before = (min(int(time[:20]), 2**62), member) if member else None
         rows = database.runs_of_jobs(lacking, query.count + 1, before)
         rows |= {
@@ -83,7 +83,7 @@ def _workflow_job(store: TaskStore, source: ArchiveSource, workflow_id: str, key
 
 
 def _with_moved(
-    database: "ArchiveDatabase", job: str, live: RunPage, count: int, before: tuple[int, str] | None
+    database: ArchiveDatabase, job: str, live: RunPage, count: int, before: tuple[int, str] | None
 ) -> list[ArchivedRun]:
     """Return at least the `count` newest rows before a position, of a job whose runs are not all sorted by time."""
     rows = database.runs_of_jobs([job], count + len(live.moved), before)[job]
@@ -127,9 +127,7 @@ def _run(row: Run | ArchivedRun, details: Mapping[ArchivedRun, Fields]) -> Run:
     return decode_run(RunRef.parse(row.run), Status(row.status), fields)
 
 
-def _details(
-    database: "ArchiveDatabase", rows: Sequence[ArchivedRun], *, with_causes: bool
-) -> dict[ArchivedRun, Fields]:
+def _details(database: ArchiveDatabase, rows: Sequence[ArchivedRun], *, with_causes: bool) -> dict[ArchivedRun, Fields]:
     """Return the hash of each run. `with_causes`: for a workflow, with the reason of a task that failed."""
     keys = {row: TaskKey(RunRef.parse(row.run).id, row.created_ms) for row in rows}
     workflows = database.workflows_by_key(

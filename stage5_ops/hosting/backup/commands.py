@@ -150,7 +150,7 @@ def restore(
     Exit codes: 0 restored · 1 FILE is damaged or no backup · 2 wrong usage · 4 the target has data · 5 no server
     """
     from stage5_ops.access.secrets.server import secrets_without_key
-    from stage5_ops.automation.gaps.restore import doubt_undone_work
+    from stage5_ops.automation.open_work.restore import doubt_undone_work
     from stage5_ops.base.data_directory import SECRET_KEYS
     from stage5_ops.base.kept_untrusted import save_untrusted
     from stage5_ops.hosting.backup.archive.choice import archive_to_restore
@@ -217,7 +217,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
     \b
     Exit codes: 0 resumed, or it was not on hold · 4 the restore has not finished · 5 no server
     """
-    from stage5_ops.automation.gaps.restore import mark_unknown_days
+    from stage5_ops.automation.open_work.restore import mark_unknown_days
     from stage5_ops.automation.open_work.terminal import note_unknown_days
     from stage5_ops.hosting.backup.reports import awaited_agents
     from stage5_ops.hosting.backup.store.hold import BY, HoldControl
@@ -248,7 +248,7 @@ def resume(ctx: click.Context, data: Path | None, as_json: bool, redis_url: str 
         print_note(f"{target.name} is not on hold; nothing was changed.")
 
 
-def _audit(target: "Target", verb: str, backup_at: str) -> None:
+def _audit(target: Target, verb: str, backup_at: str) -> None:
     """Add an entry to the audit log. A backup is identified by its time."""
     from common.clock import SystemClock
     from dts_tools.cli.connection import Backend, record_audit
@@ -256,7 +256,7 @@ def _audit(target: "Target", verb: str, backup_at: str) -> None:
     record_audit(Backend(target.store, target.store.redis, SystemClock()), verb, [backup_at or "unknown"])
 
 
-def _print(report: "Report", *, as_json: bool) -> None:
+def _print(report: Report, *, as_json: bool) -> None:
     if as_json:
         print_json(report.document)
         return
@@ -268,7 +268,7 @@ def _print(report: "Report", *, as_json: bool) -> None:
         print_note(note)
 
 
-def _raise_format(target: "Target", manifest: "Manifest") -> None:
+def _raise_format(target: Target, manifest: Manifest) -> None:
     """Keep the versions that can't serve the backup's data away from the data directory."""
     from stage5_ops.base.data_directory import PROJECTS_FORMAT
 
@@ -278,7 +278,7 @@ def _raise_format(target: "Target", manifest: "Manifest") -> None:
         target.directory.update(format=PROJECTS_FORMAT)
 
 
-def _refuse_earlier_format(target: "Target") -> None:
+def _refuse_earlier_format(target: Target) -> None:
     from common.features.upgrades.formats import FORMAT, read_format
 
     if read_format(target.store.redis, target.store.keys) < FORMAT:

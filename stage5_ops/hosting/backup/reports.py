@@ -110,8 +110,8 @@ def restored_report(
     notes = [
         "Tokens and agents that were revoked after the backup have access again, until you revoke them again.",
         "Run numbers continue from the backup, so a new run can have the same name (JOB#8) as a run that is lost.",
-        "Open work may have been done since the backup, and unfinished repairs go on.",
-        "  Before you resume, look at `dts status`, and close what was done: dts job close RUN --note TEXT",
+        "Open work may have been done since the backup, so its days are unknown, and run only if you choose them.",
+        "  Before you resume, look at `dts retry --open`, and close what was done: dts job close RUN --note TEXT",
         "Jobs have the pauses of the backup; repeat each later `dts job pause` and `dts job resume`.",
         "Machines have the owners and loans of the backup; repeat each later `dts agent give` and `dts agent unshare`.",
         *(

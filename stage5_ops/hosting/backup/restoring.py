@@ -65,7 +65,7 @@ class Restore:
         store: TaskStore,
         client: Callable[..., Redis],
         progress: Progress,
-        archive: "ArchiveRestore | None" = None,
+        archive: ArchiveRestore | None = None,
     ) -> None:
         self._backup, self._store, self._client, self._progress = backup, store, client, progress
         self._keys = store.keys

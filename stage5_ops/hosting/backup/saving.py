@@ -54,7 +54,7 @@ def save(
     *,
     secret_keys: Mapping[str, bytes] | None = None,
     replace: bool = False,
-    archived: "ArchiveBackup | None" = None,
+    archived: ArchiveBackup | None = None,
     untrusted: Untrusted | None = None,
 ) -> Saved:
     """Write the state of the store at one moment to a new file. `secret_keys` are files of the data directory.
@@ -87,7 +87,7 @@ def save(
 
 
 def _open_snapshot(
-    store: TaskStore, folder: Path, progress: Progress, archived: "ArchiveBackup | None", stack: ExitStack
+    store: TaskStore, folder: Path, progress: Progress, archived: ArchiveBackup | None, stack: ExitStack
 ) -> tuple[AbstractConnection, str]:
     """Return a connection to a copy of the store, and `Saved.paused`. Raises NoSnapshot."""
     if not local_servers():

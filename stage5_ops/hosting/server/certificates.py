@@ -53,7 +53,7 @@ class CertificateAuthority:
     _key: ec.EllipticCurvePrivateKey = field(repr=False)
 
     @classmethod
-    def open(cls, folder: Path, now: datetime | None = None) -> "CertificateAuthority":
+    def open(cls, folder: Path, now: datetime | None = None) -> CertificateAuthority:
         """Read the CA, or create one if the folder is missing or empty. A damaged CA is never replaced."""
         advice = f"Copy the file from another server, or {_new_ca_advice(folder)}"
         try:

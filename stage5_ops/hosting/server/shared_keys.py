@@ -134,7 +134,7 @@ def parse_export(text: bytes) -> dict[str, bytes]:
     try:
         document = json.loads(base64.b64decode(found[1] if found else b"", validate=True))
         keys = {name: base64.b64decode(content, validate=True) for name, content in document.items()}
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         keys = {}
     if not (all(keys.get(name) for name in (RPC_SECRET, *CA_FILES)) and all(map(_NAME.fullmatch, keys))):
         raise BadSetting(

@@ -137,7 +137,7 @@ def install_server(
     _install(server.units(options), options.files, before_writing, data_given=bool(data), **how)
 
 
-def _has_agent_unit(scope: "Scope", options: "ServerOptions", typed: bool | None, *, only_print: bool) -> bool:
+def _has_agent_unit(scope: Scope, options: ServerOptions, typed: bool | None, *, only_print: bool) -> bool:
     """Return whether the server's agent gets a unit of its own. `typed` is the option on this command line."""
     if options.no_agent:
         return False
@@ -159,7 +159,7 @@ def _check_join(url: str | None, token: str | None, *, only_print: bool) -> None
         raise click.UsageError("--print can't join. Run `dts server join` first, then this without URL and TOKEN.")
 
 
-def _server_options(data: Path, given: dict[str, Any]) -> "ServerOptions":
+def _server_options(data: Path, given: dict[str, Any]) -> ServerOptions:
     """Check the options now, while the old service still runs."""
     from stage5_ops.access.login.config import checked_config
     from stage5_ops.base.cluster import own_private_address
@@ -176,7 +176,8 @@ def _server_options(data: Path, given: dict[str, Any]) -> "ServerOptions":
     readers: dict[str, Callable[[Any], object]] = dict.fromkeys(("certificate", "key", "oidc_config"), Path.absolute)
     readers |= {"listen": Address.parse, "private_address": own_private_address, "advertise": advertised_url}
     checked = {name: str(read(given[name])) for name, read in readers.items() if given[name] is not None}
-    return ServerOptions(data, **(given | checked))
+    options: dict[str, Any] = given | checked
+    return ServerOptions(data, **options)
 
 
 @install.command("agent", short_help="Install an agent as a service.")
@@ -274,7 +275,7 @@ def _join(url: str, token: str, options: Sequence[str]) -> None:
 
 
 def _install(
-    units: Sequence["Unit"],
+    units: Sequence[Unit],
     readable: Sequence[Path],
     before_writing: Callable[[], tuple[str, ...] | None],
     *,

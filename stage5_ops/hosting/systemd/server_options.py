@@ -43,7 +43,7 @@ class ServerOptions:
         found |= {name: _option(name) in words for name in _FLAGS}
         return cls(data, names=[name for option, name in pairwise(words) if option == "--name"], **found)
 
-    def keeping(self, earlier: "ServerOptions") -> Self:
+    def keeping(self, earlier: ServerOptions) -> Self:
         """Return these options, completed by earlier ones. With --listen, only those of the cluster are kept."""
         names = ["private_address", "names"]
         if not self.listen:
@@ -52,7 +52,7 @@ class ServerOptions:
             names += ["no_agent", "separate_agent"]
         return replace(self, **{name: getattr(self, name) or getattr(earlier, name) for name in names})
 
-    def dropped_by(self, later: "ServerOptions") -> list[str]:
+    def dropped_by(self, later: ServerOptions) -> list[str]:
         """Return those of these options that the later ones neither repeat nor replace, as arguments."""
         given: dict[str, Any] = {name: None for name in (*_VALUES, *_FLAGS) if getattr(later, name)}
         given |= {"separate_agent": None, "names": [name for name in self.names if name not in later.names]}

@@ -79,7 +79,7 @@ def _converted(spec: str) -> str:
     try:
         document = json.loads(spec)
         lines = [task for task in _tasks_in(document) if is_bare_cron_line(task.get("content"))]
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return ""
     for task in lines:
         task["content"] = SH_LINE + task["content"]

@@ -4,7 +4,7 @@ import threading
 import time
 from collections import Counter as Count
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Metric
 from prometheus_client.registry import Collector
@@ -30,8 +30,6 @@ WANTED_FOR = 150.0
 """For how many seconds after a request for metrics the reads go on."""
 FIRST_WITHIN = 1.0
 """How many seconds the first request after that waits for new values."""
-
-T = TypeVar("T")
 
 
 class SystemCollector(Service):
@@ -168,7 +166,7 @@ class _OnRequest(Collector):
         return ()
 
 
-class MeteredQueue(Generic[T]):
+class MeteredQueue[T]:
     """A Queue that counts its messages, and exports when it was last read."""
 
     def __init__(self, queue: Queue[T], own: CollectorRegistry) -> None:

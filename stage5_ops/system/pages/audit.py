@@ -58,7 +58,7 @@ def _start_of(day: str, zone: str, later: int = 0) -> str:
     """Return when a day begins in a time zone, or so many days later; '' if it is not a date."""
     try:
         return to_utc(with_zone(str(date.fromisoformat(day) + timedelta(days=later)), zone))
-    except (InvalidSchedule, ValueError, OverflowError):
+    except InvalidSchedule, ValueError, OverflowError:
         return ""
 
 

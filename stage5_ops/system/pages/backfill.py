@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import groupby
 from urllib.parse import urlencode
@@ -13,12 +13,13 @@ from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import load_zone, to_utc, with_zone
 from common.service.store_service import StoreService
-from stage5_ops.automation.open_work.console.questions import is_confirmed
+from stage5_ops.automation.reruns.backfill_plan import PlannedTime
+from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.system.pages.schedules import id_of, needless_times, unknown
+from stage5_ops.system.pages.schedules import id_of, unknown
 
 ENDS = {"from": "T00:00", "until": "T23:59"}
-Times = Sequence[Mapping[str, str]]
+Times = Sequence[PlannedTime]
 
 
 def show_backfill(visit: PageRequest) -> Response:
@@ -39,9 +40,7 @@ def show_backfill(visit: PageRequest) -> Response:
         times = _missing(visit, first, last)
     except Rejected as error:
         return visit.page("backfill.html", 400, period=period, wrong=str(error), **shown)
-    needless = needless_times(visit, [time["utc"] for time in times])
-    listed = _digest(times, needless)
-    return visit.page("backfill.html", period=period, times=times, needless=needless, listed=listed, **shown)
+    return visit.page("backfill.html", period=period, times=times, listed=_digest(times), **shown)
 
 
 def backfill(visit: PageRequest) -> Response:
@@ -54,11 +53,10 @@ def backfill(visit: PageRequest) -> Response:
     first = to_utc(form.get("first", ""))
     last = to_utc(form.get("last", ""))
     times = _missing(visit, first, last)
-    needless = needless_times(visit, [time["utc"] for time in times])
-    if _digest(times, needless) != form["listed"]:
+    if _digest(times) != form["listed"]:
         return visit.then(listing, FlashMessage("backfill.changed", "note"))
     count = 0
-    for stretch in _stretches(times, left_out=() if is_confirmed() else needless):
+    for stretch in _stretches(times):
         try:
             filled = visit.context.service.backfill_schedule(schedule_id, stretch[0], stretch[-1], visit.by).document
         except Unanswered:
@@ -70,10 +68,10 @@ def backfill(visit: PageRequest) -> Response:
     return visit.then(f"/schedules/{schedule_id}", done)
 
 
-def _stretches(times: Times, left_out: Collection[str]) -> list[list[str]]:
-    """Split the times at those that are left out, because a backfill takes a whole period."""
-    groups = groupby((time["utc"] for time in times), key=lambda time: time in left_out)
-    return [list(stretch) for is_left_out, stretch in groups if not is_left_out]
+def _stretches(times: Times) -> list[list[str]]:
+    """Split the times at those that are skipped, because a backfill takes a whole period."""
+    groups = groupby(times, key=lambda time: time["action"])
+    return [[time["utc"] for time in stretch] for action, stretch in groups if action == "run"]
 
 
 def _period(fields: Mapping[str, str]) -> dict[str, str]:
@@ -96,14 +94,14 @@ def _end_of(minute: str) -> str:
 
 
 def _missing(visit: PageRequest, first: str, last: str) -> Times:
-    times = visit.context.service.missing_times(id_of(visit), first, last)
-    if times is None:
+    plan = StoreRetries.on(visit.context.service).plan_backfill(id_of(visit), first, last)
+    if plan is None:
         raise unknown(id_of(visit))
-    return times
+    return plan["times"]
 
 
-def _digest(times: Times, needless: Collection[str]) -> str:
-    shown = [*(time["local"] for time in times), *needless]
+def _digest(times: Times) -> str:
+    shown = [time["local"] + time["action"] for time in times]
     return hashlib.blake2b(" ".join(shown).encode(), digest_size=8).hexdigest()
 
 

@@ -11,7 +11,6 @@ from stage5_ops.automation.jobs.console.directory_advice import directory_advice
 from stage5_ops.automation.reruns.pages import Advice, failed_steps, retry_advice
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import PageRequest
-from stage5_ops.system.pages.retry_warnings import before_retry
 
 RETRYABLE = ("FAILED", "CANCELLED")
 
@@ -63,10 +62,9 @@ class RunActions:
         if "taskId" in document:
             recommended = self._set_directory(document) or recommended
         others = [action for action in actions if action is not recommended]
-        warnings = before_retry(advice.warnings)
         if len(actions) == 1:
-            return Choice(recommended, buttons=others, warnings=warnings)
-        return Choice(recommended, menu=others, warnings=warnings)
+            return Choice(recommended, buttons=others, warnings=advice.warnings)
+        return Choice(recommended, menu=others, warnings=advice.warnings)
 
     def of_step(self, step: TaskDocument | StepDocument, shown: TaskDocument) -> list[Action]:
         """Return the actions on a step. If that is a child run, `shown` is one of its tasks."""

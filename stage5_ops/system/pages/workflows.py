@@ -64,7 +64,7 @@ def retry_on_machine(visit: PageRequest) -> Response:
 def repeat(visit: PageRequest) -> Response:
     """Submit the same workflow again."""
     workflow_id = _id(visit)
-    new_id = visit.context.service.repeat_workflow(workflow_id, visit.by)
+    new_id = visit.context.service.repeat_workflow(workflow_id, visit.by, wants_followers())
     if not new_id:
         raise _unknown(workflow_id)
     return visit.then(f"/workflows/{new_id}", FlashMessage("workflow.repeated"))

@@ -89,7 +89,8 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
     found = _with_local_advice(found) if is_local else found
     problems = found["problems"]
     owed = {row["jobId"]: describe_row(row) for row in open_work["jobs"]} if open_work else {}
-    has_paused_jobs = paused["pausedSchedules"] or any(pause["state"] == "active" for pause in paused["pauses"])
+    paused_jobs = {job for pause in paused["pauses"] if pause["state"] == "active" for job in pause["jobs"]}
+    has_paused_jobs = paused["pausedSchedules"] or paused_jobs
     is_all_done = failing == [] and open_work is not None and not owed and not has_paused_jobs
     if as_json:
         print_json({**found, "failing": failing, "openWork": open_work, "olderAgents": older_agents, **paused})
@@ -105,7 +106,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         note_pauses(paused["pauses"])
         note_paused_schedules(paused["pausedSchedules"])
         _note_failing(failing or [], owed, now)
-        note_open_work(open_work, shown={job["name"] for job in (failing or [])[:MOST_FAILING]})
+        note_open_work(open_work, {job["name"] for job in (failing or [])[:MOST_FAILING]}, paused_jobs)
         _note_older_agents(older_agents or [])
         _note_stopping_agents(stopping_agents)
         _note_silences(found)
@@ -159,7 +160,7 @@ def silence(
         print_note(f"Silenced. To undo this, run `dts silence {shlex.quote(problem_id)} --end`.")
 
 
-def _read_problems(connection: "TaskConnection", advice: str) -> Any:
+def _read_problems(connection: TaskConnection, advice: str) -> Any:
     """Return the list of problems. If the server can't give it, raise an error with this advice."""
     from dts_client.errors import NotConnected, Unavailable, Unready, Untrusted
     from dts_client.problems import PATH
@@ -171,7 +172,7 @@ def _read_problems(connection: "TaskConnection", advice: str) -> Any:
     note.start()
     try:
         return connection.http.ask("GET", PATH)
-    except (NotConnected, Unready, Untrusted):
+    except NotConnected, Unready, Untrusted:
         raise
     except Unavailable as error:
         raise Unreachable(f"the server can't list its problems: {str(error).rstrip('.')}. {advice}") from error
@@ -188,7 +189,7 @@ def _with_local_advice(found: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**found, "problems": problems}
 
 
-def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
+def _read_failing(connection: TaskConnection) -> list[Mapping[str, str]] | None:
     """Return None if they can't be read. That must not hide the problems, which may be the reason."""
     from dts_client.errors import DtsError
     from dts_client.problems import PATH
@@ -200,7 +201,7 @@ def _read_failing(connection: "TaskConnection") -> list[Mapping[str, str]] | Non
         return None
 
 
-def _read_older_agents(connection: "TaskConnection") -> list[Mapping[str, str]] | None:
+def _read_older_agents(connection: TaskConnection) -> list[Mapping[str, str]] | None:
     """Return None if they can't be read, like `_read_failing`."""
     from dts_client.errors import DtsError
     from dts_client.problems import PATH
@@ -222,7 +223,7 @@ def _note_older_agents(agents: Sequence[Mapping[str, str]]) -> None:
     print_note(f"These agents are older than the server ({server_version}): {names}. Upgrade them: `dts docs upgrade`")
 
 
-def _read_stopping_agents(connection: "TaskConnection") -> list[Mapping[str, Any]]:
+def _read_stopping_agents(connection: TaskConnection) -> list[Mapping[str, Any]]:
     """Return the agents whose stop waits for running tasks."""
     from dts_client.errors import DtsError
     from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
@@ -283,7 +284,7 @@ def _details(problem: Mapping[str, Any], now: float) -> Iterator[tuple[str, Cell
 
 
 @contextmanager
-def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator["TaskConnection"]:
+def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Iterator[TaskConnection]:
     """Open --data, or the server that other commands use, or else the default data directory."""
     from dts_client.http import Misdirected, Refused
     from dts_tools.cli.connection import local_stage, open_tasks
@@ -309,7 +310,7 @@ def _open(ctx: click.Context, redis_url: str | None, data: Path | None) -> Itera
 
 
 @contextmanager
-def _open_directory(data: Path) -> Iterator["TaskConnection"]:
+def _open_directory(data: Path) -> Iterator[TaskConnection]:
     from common.clock import SystemClock
     from common.domain.tracing import called_by
     from dts_tools.cli.connection import Connection, current_caller

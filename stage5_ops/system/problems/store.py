@@ -72,8 +72,9 @@ class Entry:
 
     @classmethod
     def of(cls, document: dict[str, Any]) -> Self:
-        notified = [Recipient(**fields) for fields in document["notified"]]
-        return cls(**document | {"problem": Problem.of(document["problem"]), "notified": notified})
+        notified = [Recipient(**recipient) for recipient in document["notified"]]
+        fields: dict[str, Any] = document | {"problem": Problem.of(document["problem"]), "notified": notified}
+        return cls(**fields)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +125,7 @@ class ProblemStore:
             return empty
         try:
             return replace(_decoded(fields["scan"]), version=empty.version, silences=silences)
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             log.warning("the stored list of problems is damaged, so open problems are reported again")
             return empty
 

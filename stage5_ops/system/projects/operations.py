@@ -1,9 +1,7 @@
 """The operations on projects."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
-
-from typing_extensions import TypedDict
+from typing import Any, TypedDict
 
 from common.domain.errors import InvalidProject, Rejected
 from common.domain.responses import ChangeResult

@@ -1,9 +1,8 @@
 """Projects in the REST API."""
 
-from typing import Annotated
+from typing import Annotated, TypedDict
 
 from pydantic import Field
-from typing_extensions import TypedDict
 
 from common.domain.responses import ChangeResult
 from common.domain.rights import EVERYWHERE

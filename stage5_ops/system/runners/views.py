@@ -5,7 +5,7 @@ Everything here lists what is shown, so a field that is added later stays hidden
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import fields, replace
-from typing import Any, Literal, TypeVar, cast
+from typing import Any, Literal, cast
 
 from common.domain.result import Reason, Result, exit_result, stopped_result
 from common.domain.status import Status
@@ -13,7 +13,6 @@ from common.domain.task import Task, TaskSpec
 from common.domain.task_limits import UNPLACEABLE
 from common.features.queries.answers import Explanation, HistoryEntry
 from common.features.stage5.flows.budget import is_about_budget
-from common.features.stage5.jobs.repeat import without_once_advice
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     ARTIFACT_DROPPED,
@@ -43,8 +42,6 @@ from dts_client.status import RunWarning, warning_documents, warnings_of
 from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Started, started_document
 from stage5_ops.base.runs import RunRef
 
-AnyJob = TypeVar("AnyJob", JobDocument, BriefJobDocument)
-AnyDocument = TypeVar("AnyDocument", bound=Mapping[str, Any])
 _SPEC = (
     "name", "type", "tags", "timeout", "retries", "retry_delay", "max_retry_delay", "backoff", "output_limit",
     "output_encoding", "on_agent_lost", "priority", "start_at", "delay", "start_by", "start_within",
@@ -123,7 +120,7 @@ def task_view(task: Task, *, own_workflow: bool, own_job: bool = True) -> Task:
     job = task.job
     result = task.result
     if job and job.approval:
-        approval = _only(dict(job.approval), _APPROVAL) | {"scheduledBy": [], "writtenBy": []}
+        approval: dict[str, Any] = _only(dict(job.approval), _APPROVAL) | {"scheduledBy": [], "writtenBy": []}
         job = replace(job, approval=approval)
     if result:
         error = result.error
@@ -193,7 +190,7 @@ def _step_view(step: StepDocument, owns: Callable[[str], bool]) -> StepDocument:
     return shown
 
 
-def job_view(job: AnyJob) -> AnyJob:
+def job_view[AnyJob: (JobDocument, BriefJobDocument)](job: AnyJob) -> AnyJob:
     """Return a job, or its entry in a list. Hidden fields are empty."""
     shown: dict[str, Any] = dict.fromkeys(job)
     shown |= _only(job, _JOB)
@@ -202,7 +199,7 @@ def job_view(job: AnyJob) -> AnyJob:
     return cast(AnyJob, shown)
 
 
-def run_view(run: AnyDocument) -> AnyDocument:
+def run_view[AnyDocument: Mapping[str, Any]](run: AnyDocument) -> AnyDocument:
     """Return the document of a run with the warnings that a runner may see."""
     warnings = _warnings(warnings_of(run))
     return cast(AnyDocument, {**run, "warnings": warning_documents(warnings)})
@@ -221,8 +218,6 @@ def start_view(started: Started) -> Started:
         shown["warning"] = _UNPLACEABLE
     if "paused" in started:
         shown["paused"] = phrase("pauses.by-runner", "starts although the job is paused")
-    if "note" in started:
-        shown["note"] = without_once_advice(started["note"])
     return shown
 
 
@@ -281,5 +276,5 @@ def _may_show_error(step: StepDocument) -> bool:
     return id_of(error) == "exit-code" or is_about_budget(error)
 
 
-def _only(document: AnyDocument, names: Iterable[str]) -> AnyDocument:
+def _only[AnyDocument: Mapping[str, Any]](document: AnyDocument, names: Iterable[str]) -> AnyDocument:
     return cast(AnyDocument, {name: document[name] for name in names if name in document})

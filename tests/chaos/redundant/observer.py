@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import urllib3
 from kafka import KafkaAdminClient
@@ -20,7 +20,6 @@ from tests.chaos.redundant.system import System
 from tests.chaos.redundant.three_servers import PARTS
 from tests.stage5.deploy.brokers import Node
 
-T = TypeVar("T")
 WITHIN = 300.0
 
 
@@ -150,7 +149,7 @@ class Observer:
             )
 
 
-def _patiently(ask: Callable[[], T], what: str) -> T:
+def _patiently[T](ask: Callable[[], T], what: str) -> T:
     def answer() -> T:
         try:
             return ask()

@@ -19,6 +19,7 @@ from tests.chaos.teams.calendars import CalendarLoad
 from tests.chaos.teams.hooks import HookLoad
 from tests.chaos.teams.late_runs import LateLoad
 from tests.chaos.teams.once import OnceLoad
+from tests.chaos.teams.payouts import PayoutLoad
 from tests.chaos.teams.projects import ProjectLoad
 from tests.chaos.teams.repairs import RepairLoad
 from tests.chaos.teams.trust import TrustLoad
@@ -48,6 +49,7 @@ class TeamLoad:
         admin = cleanup.enter_context(connect(""))
         ann, bob = (cleanup.enter_context(connect(_operator_token(admin, name))) for name in ("ann", "bob"))
         folder = Path(cleanup.enter_context(TemporaryDirectory(prefix="dts-flows-")))
+        self.payouts = PayoutLoad(admin, bob, journal, folder, cleanup.enter_context(receiving()).url)
         self._parts = (
             projects,
             ApprovalLoad(admin, ann, bob, journal),
@@ -62,6 +64,7 @@ class TeamLoad:
             FailingChildLoad(admin, journal),
             RepairLoad(admin, journal, folder, cleanup.enter_context(receiving()).url),
             OnceLoad(admin, ann, journal, folder, cleanup.enter_context(receiving()).url),
+            self.payouts,
         )
 
     def start(self) -> None:

@@ -5,7 +5,7 @@ A chaos run is shorter than a day, so the schedules get a new region in each rou
 
 import time
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import NamedTuple
 from uuid import uuid4
 
-from common.domain.result import Reason
 from dts_client import Client
 from dts_client.http import Refused
 from dts_client.once import ALREADY_DONE
@@ -75,8 +74,7 @@ class OnceLoad(BackgroundLoad):
         unpaid = self._due - {Work(*line.split()[:2]) for line in ledger}
         with suppress(WaitTimeout):
             until(lambda: unpaid <= self._listed(), LISTED_WITHIN, every=0.5)
-        lost = {run_id for run_id in self.task_ids() if self._has_lost_its_agent(run_id)}
-        yield from wrong_lines(ledger, self._due, listed=self._listed(), lost=lost)
+        yield from wrong_lines(ledger, self._due, listed=self._listed())
 
     def _begin_round(self, number: int) -> None:
         self._newest = f"active-{number}"
@@ -107,16 +105,9 @@ class OnceLoad(BackgroundLoad):
         rows = answered(lambda: self._client._http.ask("GET", "/api/v1/open-work", query=query))["jobs"]
         return {Work(work["params"]["day"], work["params"]["region"]) for row in rows for work in row["work"]}
 
-    def _has_lost_its_agent(self, run_id: str) -> bool:
-        task = answered(lambda: self._client.get(run_id))
-        return bool(task and task.result and task.result.reason is Reason.AGENT_LOST)
 
-
-def wrong_lines(ledger: Iterable[str], due: Set[Work], *, listed: Set[Work], lost: Collection[str]) -> Iterator[str]:
-    """Yield the work that was paid twice, or forgotten.
-
-    A `lost` run has failed with its agent, perhaps after it has paid. Another run may then pay, but not its own task.
-    """
+def wrong_lines(ledger: Iterable[str], due: Set[Work], *, listed: Set[Work]) -> Iterator[str]:
+    """Yield the work that was paid twice, or forgotten."""
     runs: dict[Work, list[str]] = defaultdict(list)
     for line in ledger:
         day, region, run_id = line.split()
@@ -124,7 +115,7 @@ def wrong_lines(ledger: Iterable[str], due: Set[Work], *, listed: Set[Work], los
     if not runs:
         yield "nothing was paid"
     for work, run_ids in sorted(runs.items()):
-        if len(set(run_ids)) < len(run_ids) or sum(run_id not in lost for run_id in run_ids) > 1:
+        if len(run_ids) > 1:
             yield f"{work.day} {work.region} was paid by {run_ids}"
     for work in sorted(due - runs.keys() - listed):
         yield f"{work.day} {work.region} was due, but is neither paid nor listed"

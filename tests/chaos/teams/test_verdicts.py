@@ -1,4 +1,4 @@
-"""The verdicts on approvals, late runs, webhooks, calendars, repairs and `once` can fail."""
+"""The verdicts on approvals, late runs, webhooks, calendars, repairs, `once` and payouts can fail."""
 
 from collections import Counter
 
@@ -10,6 +10,7 @@ from tests.chaos.teams.calendars import runs_on_holidays
 from tests.chaos.teams.hooks import wrong_runs
 from tests.chaos.teams.late_runs import wrong_reports
 from tests.chaos.teams.once import Work, wrong_lines
+from tests.chaos.teams.payouts import Day, Line, forgotten, paid_twice
 from tests.chaos.teams.repairs import wrong_payments
 
 pytestmark = pytest.mark.long
@@ -69,11 +70,29 @@ def test_each_time_must_be_paid_by_one_run() -> None:
 
 
 def test_due_work_must_be_in_the_ledger_once_or_listed() -> None:
-    ledger = ["d once a", "d twice b", "d twice c", "d lost d", "d lost e", "d attempts f", "d attempts f"]
+    ledger = ["d once a", "d twice b", "d twice c", "d attempts f", "d attempts f"]
     due = {Work("d", region) for region in ("once", "paused", "forgotten")}
-    assert list(wrong_lines(ledger, due, listed={Work("d", "paused")}, lost={"d"})) == [
+    assert list(wrong_lines(ledger, due, listed={Work("d", "paused")})) == [
         "d attempts was paid by ['f', 'f']",
         "d twice was paid by ['b', 'c']",
         "d forgotten was due, but is neither paid nor listed",
     ]
-    assert list(wrong_lines([], set(), listed=set(), lost=set())) == ["nothing was paid"]
+    assert list(wrong_lines([], set(), listed=set())) == ["nothing was paid"]
+
+
+def test_a_day_may_be_paid_again_only_by_choice_or_without_once_after_an_interruption() -> None:
+    days = ["single", "twice", "twice", "chosen", "chosen", "cut", "cut", "late", "late", *["thrice"] * 3]
+    ledger = [Line("paid", "pay", day, f"t{number}", "1") for number, day in enumerate(days)]
+    choices = {Day("pay", "chosen"): 1, Day("pay", "thrice"): 1}
+    assert list(paid_twice(ledger, choices, interrupted=[ledger[5], ledger[8]])) == [
+        "pay has paid late in ['t7/1', 't8/1']",
+        "pay has paid thrice in ['t9/1', 't10/1', 't11/1']",
+        "pay has paid twice in ['t1/1', 't2/1']",
+    ]
+
+
+def test_an_owed_day_must_be_paid_or_listed() -> None:
+    owed = {Day("pay", "paid"), Day("pay", "listed"), Day("pay", "lost")}
+    ledger = [Line("paid", "pay", "paid", "t", "1")]
+    assert list(forgotten(ledger, owed, {Day("pay", "listed")})) == ["pay owes lost, which is neither paid nor listed"]
+    assert list(forgotten([], owed, owed)) == ["pay has paid nothing"]

@@ -17,7 +17,6 @@ from typing import (
     TYPE_CHECKING,
     Annotated,
     Any,
-    Generic,
     Literal,
     NewType,
     NotRequired,
@@ -59,7 +58,7 @@ class Basket(TypedDict):
 
 
 @dataclass(slots=True)
-class Box(Generic[T]):
+class Box[T]:
     content: T
 
 
@@ -98,12 +97,12 @@ class Cash(BaseModel):
     kind: Literal["cash"] = "cash"
 
 
-class Page(BaseModel, Generic[T]):
+class Page[T](BaseModel):
     items: list[T]
 
 
 class Customer(BaseModel, extra="allow"):
-    name: Annotated[str, pydantic.AfterValidator("Dr. {}".format)] = Field(alias="fullName")
+    name: Annotated[str, pydantic.AfterValidator(lambda name: f"Dr. {name}")] = Field(alias="fullName")
     pays: Card | Cash = Field(default=Card(), discriminator="kind")
     site: HttpUrl | None = Field(default=None, exclude=True)
     password: SecretStr | None = None

@@ -1,6 +1,5 @@
 """Running a process: time limits, cancellation, and what is left afterwards."""
 
-import os
 import signal
 from pathlib import Path
 
@@ -148,7 +147,7 @@ def test_standard_input_is_empty(start: Start) -> None:
 
 
 def test_it_works_without_pidfds(start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    monkeypatch.setattr("common.executors.spawn.SYS_PIDFD_OPEN", -1)
     assert start("exit 3").result().exit_code == 3
     attempt = start(f"sleep 60 & echo $! > {tmp_path}/pid; echo first")
     assert attempt.result().killed_programs == ("sleep",)

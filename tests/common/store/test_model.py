@@ -80,7 +80,7 @@ class CallTarget:
     wrong: str
 
     @staticmethod
-    def any() -> st.SearchStrategy["CallTarget"]:
+    def any() -> st.SearchStrategy[CallTarget]:
         wrong = st.sampled_from([""] * 12 + ["attempt", "agent", "boot", "status"])
         return st.builds(CallTarget, NAMES, st.sampled_from([0] * 9 + [1, 2, 3]), wrong)
 

@@ -68,7 +68,7 @@ class Load:
         self._over = threading.Event()
         self._threads = [threading.Thread(target=self._submit, args=(number,)) for number in range(4)]
 
-    def __enter__(self) -> "Load":
+    def __enter__(self) -> Load:
         for thread in self._threads:
             thread.start()
         return self

@@ -3,7 +3,6 @@
 import json
 import logging
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 import pytest
 
@@ -17,7 +16,6 @@ from dts_tools.cli.errors import report_error
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 
 TASKS = "/api/v1/tasks"
-T = TypeVar("T")
 
 
 class FailingService(StoreService):
@@ -38,7 +36,7 @@ class FailingService(StoreService):
     def get(self, task_id: str) -> Task | None:
         return self._troubled(lambda: super(FailingService, self).get(task_id))
 
-    def _troubled(self, act: Callable[[], T]) -> T:
+    def _troubled[T](self, act: Callable[[], T]) -> T:
         answer = act()
         if self.times:
             self.times -= 1

@@ -99,7 +99,7 @@ def test_all_texts_are_used_and_all_used_texts_exist() -> None:
     # These are the beginnings of ids, and a field of a repair's plan.
     used_ids -= {"work.rule-", "work.because-", "work.change-", "reason.code"}
     # These are the ids of messages that a page looks for.
-    used_ids -= {"run.overlaps", "repairs.use-once"}
+    used_ids -= {"run.overlaps"}
     known = set(load_catalogue("en").texts)
     groups = {text_id.partition(".")[0] for text_id in known if "." in text_id}
     assert {text_id for text_id in used_ids if text_id.partition(".")[0] in groups} <= known

@@ -49,8 +49,11 @@ MADE = {
     "noted": 2,
 }
 """Ids that are not written out where they are used, and how many values their texts show."""
-SHOW_SOME = {"once.done", "once.running", "once.closed", "once.unknown", "once.forgotten"}
-"""Ids of the refusals in once.lua. They share five values, which programs read, and each text shows only some."""
+SHOW_SOME = {
+    f"once.{state}"
+    for state in ("done", "running", "partial", "interrupted", "other", "closed", "unknown", "forgotten")
+}
+"""Ids of the refusals in gate.lua. They share five values, which programs read, and a text need not show them."""
 ENGLISH = re.compile(r"\b(?:is|are|must|should|has|have|the|no|at|it|like)\b")
 AGENTS = (
     Candidate("agent-1", "b", 4, types=frozenset({"SHELL"}), busy=0.5),
@@ -107,7 +110,7 @@ def test_each_id_has_a_text_that_shows_all_its_values(language: str) -> None:
     used = {*_ids_in_the_code(), *MADE.items(), *((f"progress-flaw.{flaw}", 0) for flaw in FLAWS)}
     texts = load_messages(language)
     assert texts.keys() <= {name for name, _ in used} | SHOW_SOME
-    assert language == "en" or all(set() < _placeholders(texts[name]) <= {*range(5)} for name in SHOW_SOME)
+    assert language == "en" or all(_placeholders(texts[name]) <= {*range(5)} for name in SHOW_SOME)
     # Most English texts are in the code.
     wanted = [(name, count) for name, count in used if language != "en" or name in texts]
     assert [name for name, count in wanted if name not in texts or _placeholders(texts[name]) != {*range(count)}] == []

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 import psutil
 
@@ -22,8 +21,6 @@ from stage5_ops.base.children import die_with
 from tests.stage5.deployment_files import DEPLOY
 
 CLUSTER_ID = "ZHRzLXRocmVlLWJyb2tlcg"
-
-N = TypeVar("N", bound="Node")
 
 
 def on_loopback(text: str) -> str:
@@ -160,7 +157,7 @@ def wait_until_serving(nodes: Sequence[Node]) -> None:
 
 
 @contextmanager
-def three(kind: type[N], home: Path) -> Iterator[list[N]]:
+def three[N: "Node"](kind: type[N], home: Path) -> Iterator[list[N]]:
     """Start `three(ZooKeeperNode, home)` or `three(Broker, home)`. Raises MissingServer."""
     nodes = [kind(number, home) for number in (1, 2, 3)]
     with ExitStack() as stack:

@@ -30,9 +30,9 @@ exec nsenter --net={home}/net $podman "$@"
 _BASE = """
 packed=$({root}/.ci/debian)
 mkdir base && cd base
-# As in Python's own images, there is no bytecode, and pip may install for the whole system.
-tar --extract --numeric-owner --file "$packed" --exclude __pycache__ --exclude EXTERNALLY-MANAGED
-ln -s /usr/bin/python3 usr/local/bin/python
+# As in Python's own images, there is no bytecode, and the programs that pip installs are on the PATH.
+tar --extract --numeric-owner --file "$packed" --exclude __pycache__
+ln -s /opt/python/bin/uv usr/local/bin/uv
 echo force-unsafe-io > etc/dpkg/dpkg.cfg.d/quick
 echo 'Acquire::Languages "none";' > etc/apt/apt.conf.d/quick
 cp /etc/ssl/certs/ca-certificates.crt etc/host-certificates.crt

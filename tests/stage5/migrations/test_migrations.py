@@ -1,5 +1,6 @@
 """A store of an earlier format is converted once, whole, and whatever happens to the process meanwhile."""
 
+import json
 from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
@@ -35,14 +36,18 @@ def fill_like_an_earlier_release(redis: Redis) -> TaskStore:
     """Store something for each migration."""
     nights = Nights(redis)
     nights.nightly("pay", params=DAY)
-    nights.fail("pay", MONDAY)
     nights.put_job({"jobId": "push", "task": {"content": "x"}})
     nights.put_job({"jobId": "release", "workflow": {"tasks": {"push": {"job": "push"}}}, "approval": {}})
     with by_older_release():
         nights.put_job({"jobId": "imported", "task": {"content": "cd; /opt/backup"}})
     for job_id in ("pay", "push", "release"):
         redis.hdel(f"job:{job_id}", "trusted")
-    redis.delete("works:dated", "scheduler:epoch", "store:format")
+    redis.delete(*redis.keys("work:*"), *redis.keys("works:*"), "scheduler:epoch", "store:format")
+    failure = {"params": json.dumps({"day": MONDAY}), "schedule": "pay", "reason": "missed", "kind": "job"}
+    failure |= dict.fromkeys(["plannedAt", "createdAt", "failedAt", "since"], f"{MONDAY}T02:00:00.000Z")
+    redis.hset("work:pay", "undone:d1", json.dumps(failure))
+    redis.zadd("work:pay:undone", {"d1": 1})
+    redis.zadd("works:undone", {"pay": 1})
     redis.mset({"leader:epoch": ABOVE_ALL_EPOCHS, "leader:epoch:current": "42"})
     redis.sadd("features:used", "notify-0.3", "releases")
     for name, due_at in (("due", 1), ("due:0.3", 2), ("due:0.6", 3)):
@@ -60,11 +65,15 @@ def assert_is_migrated(redis: Redis) -> None:
     assert trusted == ["push", "release"]
     assert redis.hget("job:push", "trusted") == redis.hget("job:push", "digest")
     assert redis.hkeys("works:dated") == ["pay"]
+    assert [json.loads(record)["day"] for record in redis.hvals("work:pay:records")] == [MONDAY]
+    assert not redis.exists("work:pay:undone", "works:undone")
+    assert not redis.hexists("work:pay", "undone:d1")
     assert "#!/bin/sh" in str(redis.hget("job:imported", "spec"))
 
 
-def test_the_list_leads_to_the_format_without_a_gap() -> None:
-    assert [migration.format for migration in MIGRATIONS] == list(range(UNNUMBERED + 1, FORMAT + 1))
+def test_the_list_leads_to_the_format() -> None:
+    formats = [migration.format for migration in MIGRATIONS]
+    assert formats == [number for number in range(UNNUMBERED + 1, FORMAT + 1) if number != 6]
     assert (FEATURES | STAGE_5_FEATURES).isdisjoint(REMOVED_FEATURES)
 
 

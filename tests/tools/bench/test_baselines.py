@@ -54,19 +54,19 @@ def test_a_loop_that_can_not_start_programs_is_reported() -> None:
 
 
 @pytest.fixture
-def sleeper() -> Iterator["subprocess.Popen[bytes]"]:
+def sleeper() -> Iterator[subprocess.Popen[bytes]]:
     with subprocess.Popen(["sleep", "600"]) as process:
         yield process
         process.kill()
 
 
 def test_a_surviving_process_is_never_measured_as_ended(
-    sleeper: "subprocess.Popen[bytes]", monkeypatch: pytest.MonkeyPatch
+    sleeper: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cancellation, "WITHIN", 0.05)
     with pytest.raises(RuntimeError, match="1 of 1 processes of a task survived"):
         cancellation.until_gone([sleeper.pid], lambda: None)
 
 
-def test_the_measured_time_ends_with_the_last_process(sleeper: "subprocess.Popen[bytes]") -> None:
+def test_the_measured_time_ends_with_the_last_process(sleeper: subprocess.Popen[bytes]) -> None:
     assert cancellation.until_gone([sleeper.pid], lambda: os.kill(sleeper.pid, 9)) > 0

@@ -36,7 +36,7 @@ class Installed:
     def __call__(self, *words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([DTS, *words], env=self.environ, capture_output=True, text=True, check=False)
 
-    def start(self, *words: str) -> "subprocess.Popen[str]":
+    def start(self, *words: str) -> subprocess.Popen[str]:
         pipe = subprocess.PIPE
         return subprocess.Popen([DTS, *words], env=self.environ, stdout=pipe, stderr=pipe, text=True)
 

@@ -29,7 +29,7 @@ MISSING = {
 }
 for owner, names in MISSING.items():
     for name in names.split():
-        delattr(owner, name)
+        vars(owner).pop(name, None)
 
 if sys.argv[1] == "-c":
     exec(sys.argv[2])

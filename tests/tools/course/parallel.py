@@ -165,7 +165,7 @@ def assert_verdict(verdict: StepResult, claim: str | None = None) -> None:
     assert (verdict.wrong and verdict.wrong.claim) == claim, (verdict.wrong, verdict.done[-5:], verdict.said)
 
 
-def run_in_parallel(jobs: Collection[Job]) -> Mapping[Job, "Future[object]"]:
+def run_in_parallel(jobs: Collection[Job]) -> Mapping[Job, Future[object]]:
     """Run these jobs of one stage in their order, and return when all have ended."""
     kinds = max((job.server_kinds for job in jobs), key=len)
     free: SimpleQueue[Servers] = SimpleQueue()

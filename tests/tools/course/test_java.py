@@ -91,7 +91,7 @@ def test_without_maven_a_missing_jar_is_explained(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setenv("PATH", "")
     done = _learn("1.1")
     assert done.exit_code == 2
-    assert "install Maven and JDK 17 or newer" in done.output
+    assert "install Maven and JDK 25 or newer" in done.output
 
 
 @pytest.mark.needs("java", "javac", "mvn", "redis-server")
@@ -120,7 +120,7 @@ def test_a_build_that_fails_still_gives_json(monkeypatch: pytest.MonkeyPatch) ->
     done = _learn("1.1", "--json")
     found = json.loads(done.stdout)
     assert (done.exit_code, found["step"], found["passed"], found["programs"]) == (2, "1.1", False, [])
-    assert "install Maven and JDK 17 or newer" in found["mistake"]
+    assert "install Maven and JDK 25 or newer" in found["mistake"]
 
 
 @pytest.mark.needs("java", "javac", "mvn", "redis-server")

@@ -38,7 +38,7 @@ class JavaCheck:
 
 
 @pytest.fixture(scope="module")
-def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, "Future[Any]"]:
+def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, Future[Any]]:
     require("java", "javac", "mvn")
     found = {}
     for stage in (1, 2):
@@ -51,5 +51,5 @@ def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, "Future[A
 
 
 @pytest.mark.parametrize("number", STEPS)
-def test_the_solution_in_java_passes(verdicts: Mapping[str, "Future[Any]"], number: str) -> None:
+def test_the_solution_in_java_passes(verdicts: Mapping[str, Future[Any]], number: str) -> None:
     assert_verdict(verdicts[number].result())

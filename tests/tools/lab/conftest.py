@@ -34,7 +34,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
     """Starts a command that writes to `log`, with additional environment variables. It is ended after the test."""
     children: list[subprocess.Popen[bytes]] = []
 
-    def start(*argv: str, **env: str) -> "subprocess.Popen[bytes]":
+    def start(*argv: str, **env: str) -> subprocess.Popen[bytes]:
         children.append(spawn(argv, {**os.environ, **env}, tmp_path, tmp_path / "log"))
         return children[-1]
 

@@ -64,7 +64,7 @@ def up(dts: Dts, binary_of: Callable[[str], Path]) -> None:
 
 
 @pytest.fixture
-def foreground(home: Path, binary_of: Callable[[str], Path]) -> Iterator["subprocess.Popen[str]"]:
+def foreground(home: Path, binary_of: Callable[[str], Path]) -> Iterator[subprocess.Popen[str]]:
     """A `dts up 1` in the foreground that has started and listed its members."""
     binary_of("embedded")
     process = subprocess.Popen(
@@ -230,7 +230,7 @@ def test_under_nohup_the_foreground_continues_without_its_terminal(
 
 
 def test_the_foreground_reports_changes_and_ends_after_down(
-    foreground: "subprocess.Popen[str]", dts: Dts, home: Path
+    foreground: subprocess.Popen[str], dts: Dts, home: Path
 ) -> None:
     assert foreground.stderr
     assert "Ctrl-C stops everything" in foreground.stderr.readline()
@@ -349,7 +349,7 @@ def test_sigterm_to_all_processes_ends_them_and_no_task_is_lost(
 
 @pytest.mark.needs("root")
 def test_sigterm_to_all_processes_and_the_foreground_leaves_only_data(
-    foreground: "subprocess.Popen[str]", dts: Dts, home: Path
+    foreground: subprocess.Popen[str], dts: Dts, home: Path
 ) -> None:
     task = submitted(dts, "trap '' TERM; echo there; while :; do sleep 0.05; done")
     with client_at(home) as person:

@@ -35,7 +35,7 @@ def own(home: Path, binary_of: Callable[[str], Path]) -> Iterator[Own]:
     binary_of("embedded")
     owners: list[subprocess.Popen[str]] = []
 
-    def start() -> "subprocess.Popen[str]":
+    def start() -> subprocess.Popen[str]:
         command = [sys.executable, "-c", OWNER, str(home)]
         owner = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True

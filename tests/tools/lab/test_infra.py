@@ -56,7 +56,7 @@ def running(zookeeper: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Ite
 
 
 @pytest.fixture
-def foreground(home: Path) -> Iterator["subprocess.Popen[str]"]:
+def foreground(home: Path) -> Iterator[subprocess.Popen[str]]:
     """A `dts infra up` that has started and printed its addresses."""
     process = subprocess.Popen(
         [*COMMAND, "infra", "up", "--only", "zookeeper,redis"],
@@ -150,7 +150,7 @@ def test_without_servers_the_error_says_how_to_start_them(dts: Dts, home: Path) 
 
 # `dts up` handles other signals with the same code, see tests/tools/lab/test_recovery.py.
 @pytest.mark.long
-def test_ctrl_c_in_the_foreground_leaves_only_data(foreground: "subprocess.Popen[str]", home: Path) -> None:
+def test_ctrl_c_in_the_foreground_leaves_only_data(foreground: subprocess.Popen[str], home: Path) -> None:
     foreground.send_signal(signal.SIGINT)
     _, said = foreground.communicate(timeout=60)
     assert foreground.returncode == ExitCode.OK

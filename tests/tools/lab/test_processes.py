@@ -12,7 +12,7 @@ from dts_tools.lab.until import until
 from tests.tools.lab.members import Run, asleep
 
 
-def process_of(child: "subprocess.Popen[bytes]") -> Process:
+def process_of(child: subprocess.Popen[bytes]) -> Process:
     process = find(child.pid)
     assert process
     return process

@@ -22,7 +22,7 @@ FOR_READERS = 8 * 1_048_576
 """About how many characters of shared values to add to tasks that are read together, and not started."""
 
 
-def add_shared(redis: "Redis", keys: Keys, hashes: Iterable[object], room: float = inf) -> None:
+def add_shared(redis: Redis, keys: Keys, hashes: Iterable[object], room: float = inf) -> None:
     """Replace the placeholders in these hashes of tasks, but not in the store. Call it within `redis_errors`.
 
     A hash keeps its field SHARED if its values are gone, or if the hashes before it have got `room` characters.

@@ -45,9 +45,9 @@ class JobRun:
     """The git commit of its revision, if that has one; the store sets it."""
     retried: bool = field(default=False, compare=False, kw_only=True)
     """Whether somebody has retried the run, or one of its steps; the store sets it."""
-    rerun_of: "RerunOf | None" = field(default=None, compare=False, kw_only=True)
+    rerun_of: RerunOf | None = field(default=None, compare=False, kw_only=True)
 
-    def document(self) -> "JobRunDocument":
+    def document(self) -> JobRunDocument:
         return {
             "jobId": self.job_id,
             "number": self.number or None,
@@ -99,15 +99,6 @@ class MayBeRun(BaseModel):
     def trust(self) -> Trust | None:
         """What the store records of it. Without this mark, it is trusted if its caller is."""
         return vars(self).get("_trust")
-
-    @property
-    def start_warnings(self) -> str:
-        """The lines with which its field `warnings` begins."""
-        return str(vars(self).get("_start_warnings", ""))
-
-    def with_start_warnings(self, lines: str) -> Self:
-        """Return a copy with this mark. Without lines, return it as it is."""
-        return self._marked("_start_warnings", lines or None)
 
     @property
     def start_fields(self) -> Mapping[str, str]:

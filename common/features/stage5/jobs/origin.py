@@ -24,7 +24,7 @@ class Origin(NamedTuple):
     """The job whose receivers it has inherited."""
 
     @classmethod
-    def of(cls, text: str) -> "Origin":
+    def of(cls, text: str) -> Origin:
         """Read what `text` returned."""
         runs, notifier = json.loads(text) if text else ((), "")
         return cls([OriginRun(*run) for run in runs], notifier)

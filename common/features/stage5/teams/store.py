@@ -29,7 +29,7 @@ def read_projects(redis: Redis, keys: Keys) -> dict[str, Project]:
         stored = {str(name): json.loads(text) for name, text in redis.hgetall(keys.projects).items()}
     return {
         name: Project(name, kept.get("notify"), kept.get("maxRunning"), kept.get("maxWaiting"), kept.get("since", ""))
-        for name, kept in ({DEFAULT_PROJECT: {}} | stored).items()
+        for name, kept in {DEFAULT_PROJECT: {}, **stored}.items()
     }
 
 

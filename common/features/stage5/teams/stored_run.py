@@ -18,10 +18,14 @@ class StoredRun:
     created_at = text_field("createdAt")
     trusted = flag_field("trusted")
     warnings_json = text_field("warnings")
-    repeats_json = text_field("repeats")
-    """Like `warnings_json`: the work that it repeats, if that is no warning. Only its starter and approvers see it."""
-    times_of_day = text_field("timesOfDay")
-    """For a scheduled run with a date: whether its schedule has `one` time for that day, or `several`."""
+    piece_json = text_field("piece")
+    """Its piece of work (stage5_ops/automation/open_work/starts.py), or ''."""
+    work_id = text_field("work")
+    """The id of that piece, once the run has passed the gate."""
+    machine = text_field("machine")
+    """In the child run of a step with `onEach`: its agent."""
+    insisted_by = text_field("again")
+    """Who has insisted on it, although its work was done or may have been."""
     late_after = text_field("lateAfter")
     late_at = text_field("lateAt")
     late = mark_field("late")

@@ -86,9 +86,8 @@ local function write(new)
   redis.call('RPUSH', new.history, '{"at":"' .. Time.stamp .. '","verb":"' .. (old.revision and 'change' or 'create')
     .. '","by":' .. History.author.json .. ',"since":"' .. new.since .. '","paused":' .. new.paused .. '}')
   redis.call('ZADD', new.index, waiting ~= '' and Time.now or tonumber(new.looks_at) or math.huge, new.id)
-  Hooks.changed.times(new)
   Queue.send_wakeup('bell:schedules')
   return { 'OK', revision }
 end
 
-return { parse_keys = parse_keys, parse = parse, write = write }
+return { parse = parse, write = write }

@@ -141,7 +141,7 @@ try:
                         handle(record.value)
             else:
                 time.sleep(0.05)
-        except (KazooException, RedisError):
+        except KazooException, RedisError:
             # An order that was not begun will come again.
             time.sleep(0.2)
 finally:

@@ -191,7 +191,7 @@ try:
                         handle(record.value)
             else:
                 time.sleep(0.05)
-        except (KazooException, RedisError, KafkaError):
+        except KazooException, RedisError, KafkaError:
             # An order that was not begun will come again.
             time.sleep(0.2)
 finally:

@@ -124,7 +124,7 @@ while True:
             assign(term)
             change("leading")
             time.sleep(0.05)
-    except (KazooException, RedisError, KafkaError):
+    except KazooException, RedisError, KafkaError:
         change("not leading")
         time.sleep(0.2)
     finally:

@@ -120,7 +120,7 @@ class Role:
         if not process.thread.is_alive():
             raise StartFailed(f"{self.name} did not start: {process.error}", "\n".join(self._logs.lines(self.name)))
 
-    def _fence(self, frozen: "_Process", agent: _Agent) -> None:
+    def _fence(self, frozen: _Process, agent: _Agent) -> None:
         """Do what the fence of a frozen agent does: at the deadline of its lease, kill it and start it again."""
         until(lambda: frozen.link.state != "frozen" or self.lease_clock.monotonic() >= agent.lease_deadline(), math.inf)
         with self._lock:

@@ -128,8 +128,12 @@ def _writing(part: Path, mode: str) -> Iterator[Callable[[bytes], None]]:
         file = part.open(mode)
     except OSError as error:
         raise UnusableHome(f"can't write {part} ({error.strerror}); set DTS_JARS to another directory") from error
-    with file:
+    try:
         yield write
+    finally:
+        # After an error, closing would try the same write again.
+        with contextlib.suppress(OSError):
+            file.close()
 
 
 def _size(file: Path) -> int:

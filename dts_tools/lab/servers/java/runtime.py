@@ -83,6 +83,6 @@ def _version(binary: Path) -> str:
 def _version_output(binary: Path) -> str:
     try:
         done = subprocess.run([binary, "-version"], capture_output=True, text=True, timeout=30, check=False)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return done.stdout + done.stderr

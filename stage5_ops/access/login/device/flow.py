@@ -22,12 +22,12 @@ WAITING = ("authorization_pending", "slow_down")
 """The provider's errors after which the client asks again."""
 
 
-def is_supported(provider: "Provider") -> bool:
+def is_supported(provider: Provider) -> bool:
     """Return whether the provider offers the device flow. Raises ProviderUnavailable."""
     return ENDPOINT in provider.metadata()
 
 
-def begin(provider: "Provider") -> dict[str, Any]:
+def begin(provider: Provider) -> dict[str, Any]:
     """Ask the provider for a code that a person can confirm. Raises the errors of `poll`."""
     # Keycloak can require PKCE here, too. Providers without it ignore the parameters.
     verifier = secrets.token_urlsafe(48)
@@ -45,7 +45,7 @@ def begin(provider: "Provider") -> dict[str, Any]:
     }
 
 
-def poll(provider: "Provider", device_code: str) -> Mapping[str, Any] | str:
+def poll(provider: Provider, device_code: str) -> Mapping[str, Any] | str:
     """Return the provider's tokens if the person has confirmed the code, or else one of WAITING.
 
     Raises ProviderRefused, ProviderUnavailable and LoginRefused.

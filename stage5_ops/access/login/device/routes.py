@@ -112,7 +112,7 @@ def poll_device_login(context: Context, request: Request) -> Reply:
 
 
 @contextmanager
-def _using_provider(context: Context) -> Iterator["LoginService"]:
+def _using_provider(context: Context) -> Iterator[LoginService]:
     """Yield the service, and turn the errors of the block into problems that say what to do."""
     login = current_login()
     if login is None:

@@ -47,7 +47,7 @@ class Provider:
             second = replace(config, client_id=config.device_client_id, device_client_id="")
             self._device = Provider(second, device_secret, clock)
 
-    def for_devices(self) -> "Provider":
+    def for_devices(self) -> Provider:
         """Return the provider with the client of the device flow. Raises LoginRefused if that client can't be used."""
         is_other = self._device.config.client_id != self.config.client_id
         if is_other and self._device.metadata().get("subject_types_supported") == ["pairwise"]:
@@ -116,7 +116,7 @@ class Provider:
             if isinstance(entry, dict) and entry.get("kty") in ("RSA", "EC") and entry.get("use", "sig") == "sig":
                 try:
                     keys.append(import_key(entry))
-                except (JoseError, ValueError, TypeError, LookupError):
+                except JoseError, ValueError, TypeError, LookupError:
                     # One key of an unknown kind must not make the others useless (RFC 7517, section 5).
                     continue
         if not keys:

@@ -5,13 +5,11 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from common.clock import Clock
 
 log = logging.getLogger("dts.gateway")
 
-T = TypeVar("T")
 
 LARGEST_BATCH = 262_144
 """The most bytes in a batch, unless its first item alone is larger."""
@@ -20,7 +18,7 @@ IDLE = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Queued(Generic[T]):
+class Queued[T]:
     """An item with its size in bytes, and the monotonic time at which it was added."""
 
     item: T
@@ -41,7 +39,7 @@ class Pace:
     """Returns how many seconds each item must wait now."""
 
 
-class Batcher(Generic[T]):
+class Batcher[T]:
     """Starts its threads when they are needed. Callers must bound what they add. Thread-safe."""
 
     def __init__(self, name: str, serve: Callable[[list[Queued[T]]], None], pace: Pace, clock: Clock) -> None:

@@ -217,7 +217,7 @@ def _size(call: Call[Any, Any], environ: Environ) -> int:
 def _read(call: Call[Any, Any], environ: Environ) -> bytes:
     try:
         body: bytes = environ["wsgi.input"].read(call.largest + 1)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise Refused("NOT_JSON", "the body did not arrive completely") from None
     if len(body) > call.largest:
         raise too_large(call)

@@ -110,7 +110,7 @@ class AgentWorker(Worker):
             data = self._receive(conn)
         except ParseException as error:
             self._in_thread(conn, partial(self._refuse_plain_http, conn, error))
-        except (OSError, EOFError):
+        except OSError, EOFError:
             self._incomplete.pop(conn, None)
             self._close(conn)
         else:
@@ -170,7 +170,7 @@ class AgentWorker(Worker):
         try:
             request = next(RequestParser(self.cfg, [data], conn.client))
             response, environ = wsgi.create(request, conn.sock, conn.client, conn.server, self.cfg)
-        except (ParseException, OSError, ValueError):
+        except ParseException, OSError, ValueError:
             return False
         if environ["PATH_INFO"] not in CALLS:
             return False

@@ -48,7 +48,9 @@ class JoinedNeeds:
         unread = iter(stored)
         shared = []
         for needs, task_ids in groups.items():
-            found = map(partial(_whole_needed, needs), needs.task_ids, islice(unread, len(needs.task_ids)))
+            found = map(
+                partial(_whole_needed, needs), needs.task_ids, islice(unread, len(needs.task_ids)), strict=False
+            )
             whole = [need for need in found if need]
             if len(whole) == len(needs.task_ids):
                 shared.append(protocol.SharedNeeds(task_ids=task_ids, needs=whole))
@@ -59,7 +61,7 @@ class JoinedNeeds:
         needs = needs_of(self._store, who.agent, request, request.boot)
         after = request.first + NEEDS_PAGE
         page = needs.task_ids[request.first : after]
-        found = list(map(_needed, page, self._needed.by_id(page, needs.workflow, needs.input)))
+        found = list(map(_needed, page, self._needed.by_id(page, needs.workflow, needs.input), strict=False))
         return protocol.NeedsAnswer(needs=found, next=after if after < len(needs.task_ids) else None)
 
 

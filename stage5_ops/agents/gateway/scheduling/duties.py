@@ -85,7 +85,7 @@ class JoinedScheduling:
         return leases
 
 
-def _kafka_outbox(resources: Resources) -> "KafkaOutbox | None":
+def _kafka_outbox(resources: Resources) -> KafkaOutbox | None:
     if not resources.settings.kafka:
         return None
     # Imported here, because loading the Kafka client takes time.

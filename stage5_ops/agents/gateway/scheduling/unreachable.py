@@ -31,7 +31,7 @@ class UnreachableScan(Service):
     name = "unreachable"
 
     def __init__(
-        self, store: TaskStore, term: Term, outbox: "KafkaOutbox", *, agents: Callable[[], Sequence[Candidate]]
+        self, store: TaskStore, term: Term, outbox: KafkaOutbox, *, agents: Callable[[], Sequence[Candidate]]
     ) -> None:
         self._store = store
         self._term = term

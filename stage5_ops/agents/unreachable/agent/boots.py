@@ -120,7 +120,7 @@ class BootRecords:
                 return ""
             try:
                 record = _Record(**json.load(file))
-            except (ValueError, TypeError):
+            except ValueError, TypeError:
                 record = _Record()
             if record.ended in PROOFS:
                 return record.ended

@@ -80,7 +80,7 @@ def has_ended(directory: Path, lock: str) -> bool:
             if _lock_id(file.fileno(), byte) != lock:
                 return False
             holder = fcntl.fcntl(file, fcntl.F_OFD_GETLK, _write_lock(byte))
-    except (OSError, ValueError, struct.error):
+    except OSError, ValueError, struct.error:
         return False
     if _FLOCK.unpack(holder)[0] != fcntl.F_UNLCK:
         return False

@@ -43,5 +43,5 @@ def seconds_suspended() -> float:
 def _read(path: str) -> str:
     try:
         return Path(path).read_text().strip()
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return ""

@@ -158,7 +158,7 @@ def _code_of(country: Country) -> str:
     raise InvalidCalendar(f"--country: {country.code[:50]!r} is not known. Write a code like {hint}")
 
 
-def _load(country: Country, years: range) -> "HolidayBase":
+def _load(country: Country, years: range) -> HolidayBase:
     import holidays
 
     load = holidays.financial_holidays if country.is_exchange else holidays.country_holidays

@@ -2,13 +2,16 @@
 
 import sys
 from collections.abc import Sequence
+from datetime import date
 from typing import TYPE_CHECKING
 
 import click
 
+from dts_client.json_types import Document
 from dts_tools.cli.errors import NotFound
 from dts_tools.cli.options import api_option, json_option
 from dts_tools.output.console import print_json, print_note
+from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.jobs.cli.completion import job_ids
 
 if TYPE_CHECKING:
@@ -24,7 +27,7 @@ if TYPE_CHECKING:
     "days",
     metavar="DATE",
     multiple=True,
-    help="Close only the work for this date, as `dts status` shows it. Repeatable.",
+    help="Close only the work for this date, as `dts status` shows it. It can be a future day. Repeatable.",
 )
 @click.option(
     "-p", "--param", "params", metavar="NAME=VALUE", multiple=True, help="Close only the work with this value."
@@ -38,7 +41,8 @@ def close(
     """Close the open work of a failed run, or all of a job or schedule. `dts status` lists open work.
 
     `dts retry --open` leaves closed work out. Its runs stay as they are. If the days of its followers count, those
-    are then listed as not done.
+    are then listed as not done. A day that you close in advance does not run. To close a day whose run is in progress,
+    use `dts cancel RUN --close NOTE`.
 
     \b
     Examples:
@@ -48,12 +52,11 @@ def close(
       dts job close payout --day 2027-03-02 -p region=eu --note 'paid by hand'
 
     \b
-    Exit codes: 0 closed · 2 wrong usage · 3 it has no open work · 4 not allowed · 5 no server
+    Exit codes: 0 closed · 2 wrong usage, or in progress · 3 it has no open work · 4 not allowed · 5 no server
     """
     from dts_tools.cli.undone_days import report_followers
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.open_work.model import LONGEST_NOTE
-    from stage5_ops.automation.open_work.terminal import PATH, describe_work
+    from stage5_ops.automation.open_work.model import LONGEST_NOTE, has_values, in_progress_error, is_for_day
 
     if len(set(days)) > 1 and len(set(notes)) > 1:
         raise click.UsageError("several days share one --note. For different notes, close each day by itself.")
@@ -61,83 +64,107 @@ def close(
     if not note.strip() or len(note) > LONGEST_NOTE:
         raise click.UsageError(f"--note takes a text of 1 to {LONGEST_NOTE} characters.")
     with open_jobs(ctx) as api:
-        listed = _open_work_of(api, name) or _work_of_run(api, name)
-        chosen = _choose(api, name, listed, days, params)
+        is_job = bool(days) and _is_job_or_schedule(api, name)
+        listed = _open_work_of(api, name) or ([] if is_job else _work_of_run(api, name))
+        matching = [work for work in listed if has_values(work["params"], params)]
+        chosen = [work for work in matching if not days or any(is_for_day(work, day) for day in days)]
+        other_days = [day for day in dict.fromkeys(days) if not any(is_for_day(work, day) for work in matching)]
+        mistyped = [day for day in other_days if not (is_job and _is_date(day))]
+        if mistyped or not (chosen or other_days):
+            raise NotFound(_no_work(name, [*mistyped, *params]))
         if not as_json:
             _confirm_several(chosen, days)
-        body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
-        answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
+        # These days come first, because the server refuses one that is mistyped.
+        answers = [_close_day(api, name, day, params, note, as_json=as_json) for day in other_days]
+        answers += [_close_listed(api, chosen, listed, note, as_json=as_json)] if chosen else []
+    answer = _joined(answers)
     if as_json:
         print_json(answer)
-        return
-    for work in chosen:
-        outcome = "Closed" if work["workId"] in answer["closed"] else "No longer open"
-        print_note(f"{outcome}: {describe_work(work, listed)}")
-        if running := work["running"]:
-            print_note(f"warning: closing stops no run. To stop this one: dts cancel '{running['name']}'")
-    report_followers(answer)
+    else:
+        report_followers(answer)
+    if answer["running"]:
+        print_note(f"error: {in_progress_error(answer['running'])}")
+        ctx.exit(ExitCode.USAGE)
+    if not (answer["closed"] or chosen):
+        raise NotFound(_no_work(name, [*other_days, *params]))
 
 
-def _choose(
-    api: "JobApi", name: str, listed: Sequence["OpenWork"], days: Sequence[str], params: Sequence[str]
-) -> list["OpenWork"]:
-    """Return the work with these values on any of these days.
-
-    Raises NotFound if there is none, or if a day without such work may be mistyped.
-    """
-    matching = [work for work in listed if _has_values(work, params)]
-    without_work = [day for day in days if not any(_is_for(work, day) for work in matching)]
-    chosen = [work for work in matching if not days or any(_is_for(work, day) for day in days)]
-    unexplained = [day for day in without_work if not (chosen and _is_settled(api, listed, day))]
-    if unexplained or not chosen:
-        wanted = " ".join([*unexplained, *params]).strip()
-        raise NotFound(
-            f"{name} has no open work for {wanted!r}, so nothing was closed. `dts status` lists what is open"
-        )
-    if without_work:
-        print_note(f"Already closed or done: {', '.join(without_work)}")
-    return chosen
+def _no_work(name: str, wanted: Sequence[str]) -> str:
+    text = " ".join(wanted).strip()
+    return f"{name} has no open work for {text!r}, so nothing was closed. `dts status` lists what is open"
 
 
-def _is_settled(api: "JobApi", listed: Sequence["OpenWork"], day: str) -> bool:
-    """Return whether a day that lacks the wanted work is closed or done, apart from work with other values."""
-    from dts_client.http import Refused
-    from stage5_ops.automation.open_work.days.terminal import read_table
-
-    if any(_is_for(work, day) for work in listed):
-        return True
-    job_id = listed[0]["jobId"]
-    date = day.partition("T")[0]
+def _is_date(text: str) -> bool:
     try:
-        table = read_table(api.http, job_id, date)
-    except Refused:
-        # It is not a date, or the server has no table of days.
+        return str(date.fromisoformat(text)) == text
+    except ValueError:
         return False
-    cells = [cell for row in table["jobs"] if row["jobId"] == job_id for cell in row["days"]]
-    return any(cell["day"] == date and cell["state"] in ("closed", "done", "done-twice") for cell in cells)
 
 
-def _is_for(work: "OpenWork", day: str) -> bool:
-    """A date also matches the planned times of that day."""
-    return any(day in (own, own.partition("T")[0]) for own in work["days"])
+def _close_listed(
+    api: JobApi, chosen: Sequence[OpenWork], listed: Sequence[OpenWork], note: str, *, as_json: bool
+) -> Document:
+    from stage5_ops.automation.open_work.terminal import PATH, describe_work
+
+    body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
+    answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
+    for work in () if as_json else chosen:
+        if work["workId"] in answer["closed"]:
+            print_note(f"Closed: {describe_work(work, listed)}")
+        elif not answer["running"]:
+            print_note(f"No longer open: {describe_work(work, listed)}")
+    return answer
 
 
-def _has_values(work: "OpenWork", params: Sequence[str]) -> bool:
-    return {f"{name}={value}" for name, value in work["params"].items()}.issuperset(params)
+def _close_day(api: JobApi, job_id: str, day: str, params: Sequence[str], note: str, *, as_json: bool) -> Document:
+    """Close a day that has no open work, like a future one."""
+    from stage5_ops.automation.open_work.terminal import PATH
+
+    wanted = " ".join([day, *params])
+    if not as_json and sys.stdin.isatty():
+        click.confirm(
+            f"{job_id} has no open work for {wanted}. Close it, so that it does not run?", abort=True, err=True
+        )
+    values = dict(param.partition("=")[::2] for param in params)
+    body = {"jobId": job_id, "day": day, "params": values, "note": note}
+    answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
+    if not as_json:
+        closed = f"Closed: {job_id} for {wanted}. It was not open, and now it does not run."
+        print_note(closed if answer["closed"] else f"Already closed or done: {wanted}")
+    return answer
 
 
-def _confirm_several(chosen: Sequence["OpenWork"], days: Sequence[str]) -> None:
+def _joined(answers: Sequence[Document]) -> Document:
+    """Return one answer for several requests. Each lists all that the followers owe by then."""
+    undone = {(work["jobId"], work["workId"]): work for answer in answers for work in answer["undone"]}
+    return {
+        "jobId": answers[0]["jobId"],
+        "closed": [work_id for answer in answers for work_id in answer["closed"]],
+        "undone": list(undone.values()),
+        "running": [name for answer in answers for name in answer["running"]],
+    }
+
+
+def _is_job_or_schedule(api: JobApi, name: str) -> bool:
+    from dts_client.resources import read_item
+    from dts_tools.cli.run_names import is_id
+
+    return is_id(name) and any(read_item(api.http, f"/api/v1/{kind}", name) for kind in ("jobs", "schedules"))
+
+
+def _confirm_several(chosen: Sequence[OpenWork], days: Sequence[str]) -> None:
     """At a terminal, ask before closing the work of several regions, customers or times of one day."""
+    from stage5_ops.automation.open_work.model import is_for_day
     from stage5_ops.automation.open_work.terminal import describe_work
 
-    has_several = any(sum(_is_for(work, day) for work in chosen) > 1 for day in days)
+    has_several = any(sum(is_for_day(work, day) for work in chosen) > 1 for day in days)
     if has_several and sys.stdin.isatty():
         for work in chosen:
             print_note(describe_work(work, chosen))
         click.confirm("Close all of these? To choose among them, add -p NAME=VALUE", abort=True, err=True)
 
 
-def _open_work_of(api: "JobApi", job_id: str) -> list["OpenWork"]:
+def _open_work_of(api: JobApi, job_id: str) -> list[OpenWork]:
     from dts_client.http import Refused
     from dts_tools.cli.run_names import is_id
     from stage5_ops.automation.open_work.model import MOST_OPEN
@@ -154,14 +181,14 @@ def _open_work_of(api: "JobApi", job_id: str) -> list["OpenWork"]:
     return [work for row in rows for work in row["work"]]
 
 
-def _work_of_run(api: "JobApi", name: str) -> list["OpenWork"]:
+def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
     """The run may have been deleted, so its job is taken from its name. Raises NotFound."""
     from stage5_ops.automation.open_work.terminal import MOST_NAMED, describe_work
     from stage5_ops.base.scheduled_ids import without_times
 
     job_id = without_times(name).partition("#")[0]
     of_job = _open_work_of(api, job_id) or _open_work_of(api, _job_of(api, name))
-    if found := [work for work in of_job if work["run"] and name in work["run"].values()]:
+    if found := [work for work in of_job if any(name in run.values() for run in (work["run"], work["running"]) if run)]:
         return found
     if of_job:
         listed = ", ".join(map(describe_work, of_job[:MOST_NAMED]))
@@ -169,7 +196,7 @@ def _work_of_run(api: "JobApi", name: str) -> list["OpenWork"]:
     raise NotFound(f"{name} has no open work. `dts status` lists what is open")
 
 
-def _job_of(api: "JobApi", run_id: str) -> str:
+def _job_of(api: JobApi, run_id: str) -> str:
     from dts_client.resources import read_item
     from dts_tools.cli.run_names import is_id
 

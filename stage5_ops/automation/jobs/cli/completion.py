@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 _WORDS = {"boolean": ("true", "false"), "date": ("today", "yesterday")}
 
 
-def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """Return the ids that begin with `incomplete`, with their descriptions."""
     from dts_client.jobs import PATH
     from dts_client.resources import read_page
@@ -27,7 +27,7 @@ def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> "list[Co
     return offered_in_time(ctx, incomplete, offers)
 
 
-def parameter_values(ctx: click.Context, _: click.Parameter, incomplete: str) -> "list[CompletionItem]":
+def parameter_values(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """Return `name=` for each parameter that is not given yet, or `name=value` if its values can be listed."""
     from dts_tools.cli.shell_completion import offered_in_time
     from stage5_ops.automation.jobs.cli.connection import open_jobs

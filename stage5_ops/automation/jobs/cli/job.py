@@ -293,7 +293,7 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
         print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")
 
 
-def _bundle_id(found: "JobDocument", step: str) -> str:
+def _bundle_id(found: JobDocument, step: str) -> str:
     from dts_client.bundle_changes import bundles_by_step
 
     if not _fields(found, "task", "workflow"):
@@ -312,7 +312,7 @@ def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
     return {name: found[name] for name in names if is_written(name, found.get(name))}
 
 
-def _definition(found: "JobDocument") -> dict[str, object]:
+def _definition(found: JobDocument) -> dict[str, object]:
     """Return all that a job's file has besides id, title, description and parameters, including any new field."""
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
@@ -321,7 +321,7 @@ def _definition(found: "JobDocument") -> dict[str, object]:
 
 
 def _print_job(
-    found: "JobDocument", now: float, commit: str, followers: "list[dict[str, str]]", rule: "list[tuple[str, Cell]]"
+    found: JobDocument, now: float, commit: str, followers: list[dict[str, str]], rule: list[tuple[str, Cell]]
 ) -> None:
     from common.text.yaml_files import yaml_text
     from stage5_ops.automation.jobs.cli.values import parameters_of

@@ -117,7 +117,7 @@ def _note_warnings(warnings: Sequence[str]) -> None:
         print_note(f"warning: {warning}")
 
 
-def _send(api: "JobApi", path: str, body: Mapping[str, Any]) -> Mapping[str, Any]:
+def _send(api: JobApi, path: str, body: Mapping[str, Any]) -> Mapping[str, Any]:
     from dts_client.http import Refused
 
     try:

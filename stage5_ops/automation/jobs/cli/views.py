@@ -79,13 +79,13 @@ def _approval(job: JobDocument) -> str:
     return "; ".join(f"{name} by another {role}" for name, role in roles.items())
 
 
-def parameter_row(name: str, parameter: "Parameter") -> Row:
+def parameter_row(name: str, parameter: Parameter) -> Row:
     """Return a parameter as a row for a pipe. Only a required one has nothing as its default."""
     default = "" if parameter.required else shlex.quote(as_text(parameter.default))
     return "param", name, default, takes(parameter), parameter.description
 
 
-def parameter_text(parameter: "Parameter") -> str:
+def parameter_text(parameter: Parameter) -> str:
     """Return the description of a parameter, what it takes, and its default."""
     default = "required" if parameter.required else f"default: {shlex.quote(as_text(parameter.default))}"
     if parameter.optional and parameter.default is None:
@@ -93,7 +93,7 @@ def parameter_text(parameter: "Parameter") -> str:
     return "\n".join(filter(None, [parameter.title, parameter.description, f"{takes(parameter)}; {default}"]))
 
 
-def takes(parameter: "Parameter") -> str:
+def takes(parameter: Parameter) -> str:
     """Return the values that a parameter takes, in words, with all of its choices."""
     many = "any" if parameter.type == "list" else "one"
     return f"{many} of {', '.join(parameter.choices)}" if parameter.choices else parameter.takes

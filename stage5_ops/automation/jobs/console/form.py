@@ -101,7 +101,7 @@ class RunForm:
     def values(self) -> dict[str, Value]:
         return {field.name: (self.dates or {}).get(field.day) or field.value for field in self.fields}
 
-    def with_errors(self, problems: Mapping[str, str]) -> "RunForm":
+    def with_errors(self, problems: Mapping[str, str]) -> RunForm:
         """Return the form with these messages at the fields that have none yet."""
         fields = [replace(field, error=field.error or problems.get(field.name, "")) for field in self.fields]
         return replace(self, fields=fields)

@@ -1,9 +1,7 @@
-"""Asks before a click repeats work (jobs/repeats.py).
+"""The question "Do this work again?".
 
-Each `ask_` function returns the page with the question, or None if the click may go ahead. If the state of the work
-can't be read, it raises Unavailable, so that nothing starts.
-
-If the job has `once`, the store refuses the start. An operator gets the same question, and a yes to it insists.
+If the gate refuses a start or a retry, an operator gets this question, and a yes to it insists. A retry is also
+checked beforehand, because a job with `repair: last` has no gate.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,14 +12,12 @@ from flask import Response, request
 
 from common.domain.errors import AlreadyDone
 from common.features.stage5.jobs.once import obstacle_of
-from common.features.stage5.jobs.repeat import repeat_text
 from common.service import stage5
-from stage5_ops.automation.jobs.console.form_work import CheckedWork
 from stage5_ops.automation.open_work.console.questions import is_confirmed, needs_no_retry, work_of_runs
-from stage5_ops.automation.open_work.model import WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.security import safe_return_path
 
 Handler = Callable[[PageRequest], Response]
 
@@ -32,12 +28,17 @@ def wants_followers() -> bool:
 
 
 def ask_before_retry(visit: PageRequest, run: RunRef) -> Response | None:
-    """Ask before the retry of a run, or of one of its steps."""
+    """Return the question before the retry of a run or a step, or None if it may go ahead. Raises Unavailable."""
     state = None if is_confirmed() else work_of_runs(visit, [run]).get(run)
     if not state:
         return None
-    warnings = retry_warnings(visit, [RunRef.parse(state["run"])])
-    return _question(visit, state, run.page, *warnings.values()) if warnings else None
+    whole = RunRef.parse(state["run"])
+    warnings = retry_warnings(visit, [whole]).get(whole)
+    if not warnings:
+        return None
+    may_be_done = needs_no_retry(state) or state["reason"] == "unknown" or state["partlyDoneBy"]
+    again = state["workId"] if state["dated"] and may_be_done else ""
+    return _question(visit, state["jobId"], back=run.page, warnings=warnings, again=again, state=state)
 
 
 def retry_warnings(visit: PageRequest, runs: Sequence[RunRef]) -> dict[RunRef, list[str]]:
@@ -48,29 +49,13 @@ def retry_warnings(visit: PageRequest, runs: Sequence[RunRef]) -> dict[RunRef, l
     found: dict[RunRef, list[str]] = {}
     for kind, check in (("task", operations.check_tasks), ("workflow", operations.check_workflows)):
         refs = {run.id: run for run in runs if run.kind == kind}
-        checks = check(list(refs), wants_followers()) if refs else []
+        checks = check(list(refs)) if refs else []
         found |= {refs[checked["id"]]: checked["warnings"] for checked in checks if checked["warnings"]}
     return found
 
 
-def ask_before_work(visit: PageRequest, work: CheckedWork | None, back: str, *, offer: bool = False) -> Response | None:
-    """Ask before a new run of this work. With `offer`, the person can still leave out the followers."""
-    if not work or is_confirmed():
-        return None
-    if is_refused(work) and not visit.may("operator"):
-        return None
-    if work["repeats"]:
-        return _question(visit, work, back, list(map(repeat_text, work["repeats"])), offer=offer)
-    return None
-
-
-def is_refused(state: WorkState) -> bool:
-    """Return whether `once` keeps a person from starting this work."""
-    return state["once"] and (needs_no_retry(state) or state["reason"] == "unknown")
-
-
 def operator_may_insist(start: Handler) -> Handler:
-    """Wrap a handler that starts or retries a run. If `once` refuses that, an operator is asked, and can insist."""
+    """Wrap a handler that starts or retries a run. If the gate refuses that, an operator is asked, and can insist."""
 
     @wraps(start)
     def handle(visit: PageRequest) -> Response:
@@ -80,12 +65,9 @@ def operator_may_insist(start: Handler) -> Handler:
             if not visit.may("operator"):
                 raise
             obstacle = obstacle_of(refusal)
-            # A yes to a question about something else, like a follower, does not insist.
+            # A yes to a question about something else, like a pause, does not insist.
             if request.form.get("again") != obstacle.work_id:
-                back = RunRef.parse(obstacle.run).page if obstacle.run else f"/jobs/{obstacle.job_id}"
-                return _page(
-                    visit, job_id=obstacle.job_id, back=back, warnings=refusal.args[:1], again=obstacle.work_id
-                )
+                return _ask_to_insist(visit, refusal)
             reason = str(refusal)
         StoreOpenWork.on(visit.context.service).allow_again(obstacle.job_id, obstacle.work_id, visit.by, reason)
         return start(visit)
@@ -93,20 +75,29 @@ def operator_may_insist(start: Handler) -> Handler:
     return handle
 
 
-def _question(
-    visit: PageRequest, state: WorkState, back: str, warnings: Sequence[str], *, offer: bool = True
-) -> Response:
-    again = state["workId"] if is_refused(state) else ""
-    return _page(visit, job_id=state["jobId"], state=state, back=back, warnings=warnings, offer=offer, again=again)
+def _ask_to_insist(visit: PageRequest, refusal: AlreadyDone) -> Response:
+    obstacle = obstacle_of(refusal)
+    return _question(
+        visit,
+        obstacle.job_id,
+        # The path of an action is that of its page and a verb.
+        back=safe_return_path(request.form.get("back", request.path.rpartition("/")[0])),
+        warnings=[str(refusal)],
+        again=obstacle.work_id,
+        obstacle=obstacle,
+        other_page=RunRef.parse(obstacle.run).page if obstacle.run else "",
+    )
 
 
-def _page(visit: PageRequest, *, state: WorkState | None = None, offer: bool = False, **shown: Any) -> Response:
-    """Show the question. Its form sends this request again. With `offer`, it has its own field for the followers."""
-    own = ("form_key", "confirmed", "again", *(["followers"] if offer else []))
+def _question(visit: PageRequest, job_id: str, **shown: Any) -> Response:
+    """Show the question. Its form sends this request again, and has its own field for the followers."""
+    # The run of a schedule always starts its followers.
+    offer = "schedule_id" not in visit.path
+    own = ("form_key", "confirmed", "again", "followers")
     return visit.page(
         "repeat-question.html",
         live=False,
-        state=state,
+        job_id=job_id,
         action=request.path,
         fields=[field for field in request.form.items(multi=True) if field[0] not in own],
         offer=offer,

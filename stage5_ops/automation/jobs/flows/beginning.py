@@ -1,7 +1,7 @@
 """A run that has waited for its turn (`oneAtATime`) takes its machines and revisions when it begins."""
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -9,11 +9,13 @@ from common.domain.errors import InvalidWorkflow, Rejected, Unavailable
 from common.domain.status import Status
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import JobOnEach, StepPlan
+from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.expansion import Agent, AgentSelection, check_task_count, select_agents
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
+from common.text.formatting import json_object
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.flows.beginning_store import Revisions, WaitingRun
 from stage5_ops.automation.jobs.flows.newest_revisions import changed_steps, with_newest_revisions
@@ -21,6 +23,7 @@ from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import types_on_machine
+from stage5_ops.base.work import DATE
 
 log = logging.getLogger("dts.steps")
 
@@ -57,9 +60,25 @@ def _choose_revisions(store: TaskStore, waiting: WaitingRun) -> Revisions:
     # A child run has the revisions of its outermost run.
     changed = [] if run.parent else changed_steps(lookup, run, waiting.samples)
     # An ended task can't be built again, so its retry would bring a second revision into the run.
-    if changed and not waiting.has_ended_tasks and (newest := with_newest_revisions(store, lookup, run)):
+    newest = with_newest_revisions(store, lookup, run) if changed and not waiting.has_ended_tasks else None
+    if newest and not _moves_to_other_day(waiting, newest):
         return Revisions(newest, changed)
     return Revisions(_as_resolved(store, waiting), outdated=changed)
+
+
+def _moves_to_other_day(waiting: WaitingRun, newest: Workflow) -> bool:
+    """Return whether a run that stands for a day would work on another one, as after a step's job has got `today`."""
+    if not json_object(waiting.run.fields.get(StoredRun.piece_json.name, "")).get("period"):
+        return False
+    for name, step in newest.tasks.items():
+        old = waiting.sample_task(name).job if step.job_run else None
+        if old and step.job_run and _dates_in(old.params) != _dates_in(step.job_run.params):
+            return True
+    return False
+
+
+def _dates_in(params: Mapping[str, object]) -> set[str]:
+    return {value for value in params.values() if isinstance(value, str) and DATE.fullmatch(value)}
 
 
 def _as_resolved(store: TaskStore, waiting: WaitingRun) -> Workflow:

@@ -18,6 +18,7 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.flows.delivery import delivery_fields
 from stage5_ops.automation.jobs.flows.steps import Step
 from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.jobs.references.runs import may_have_gate
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.values import read_params
 
@@ -54,9 +55,9 @@ class Binder:
         self._template = task.as_submission().with_trust(task.trust)
 
     @property
-    def has_once(self) -> bool:
-        """Whether the step names a job with a task and `once`."""
-        return bool(self._job and self._job.once)
+    def has_gate(self) -> bool:
+        """Whether the step names a job with a task, whose work must not be done twice."""
+        return bool(self._job and may_have_gate(self._job))
 
     def bind(self, values: Mapping[str, Any]) -> Bound:
         """Return the task with these parameters. Raises InvalidWorkflow."""

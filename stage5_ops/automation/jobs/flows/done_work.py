@@ -1,19 +1,17 @@
-"""Steps that run a job with `once`, and meet work that they must not do.
+"""Steps that run a job, and meet work that the gate does not let them do.
 
 The script that would let such a step start refuses it. A step that counts as done keeps that answer in `doneBy`, and
 opens like a server step. So it still asks for its approval, which also guards the steps after it.
 """
 
 import json
-from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from common.domain.errors import AlreadyDone, InvalidWorkflow
-from common.domain.ids import name_of, task_id_of
-from common.domain.status import Status, Verb
+from common.domain.status import Status
 from common.features.stage5.flows.phases import OPEN
-from common.features.stage5.jobs.once import Obstacle, obstacle_of
-from common.features.workflows.store import StoredWorkflow
+from common.features.stage5.jobs.once import Obstacle, again_command, obstacle_of, with_advice
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
@@ -42,13 +40,15 @@ class DoneWork:
         if obstacle.state == "running":
             why = phrase("once.step-waits", "waits for {}, which is doing the same work", obstacle.run_name)
             return Wait(why, interrupted=True)
+        if obstacle.state == "partial":
+            return End(Status.FAILED, with_advice(str(refusal)))
         if obstacle.state == "forgotten":
             english = "{}. If it is not done, run it with `dts run {} -p NAME=VALUE --again`. Then retry this run"
             return End(Status.FAILED, phrase("once.step-forgotten", english, str(refusal), obstacle.job_id))
         if obstacle.state == "unknown":
             english = (
                 "{0}. If it is not done, run it with `dts run {1} -p NAME=VALUE --again`; "
-                "otherwise close it with `dts job close {1}`. Then retry this run"
+                "otherwise close it with `dts job close {1} --day DATE`. Then retry this run"
             )
             return End(Status.FAILED, phrase("once.step-unknown", english, str(refusal), obstacle.job_id))
         fields = {StoredTask.done_by_json.name: compact_json(obstacle._asdict())}
@@ -58,6 +58,13 @@ class DoneWork:
         if step.cancel_requested:
             return End(Status.CANCELLED)
         obstacle = Obstacle(**json.loads(step.stored.done_by_json))
+        outcome = self._as_done(step, obstacle)
+        if isinstance(outcome, Wait):
+            return outcome
+        advice = phrase("once.insist", "{}. To do it again, use `{}`", outcome.error, again_command(obstacle.job_id))
+        return replace(outcome, error=advice) if outcome.status is Status.SUCCESS else outcome
+
+    def _as_done(self, step: Step, obstacle: Obstacle) -> End | Wait:
         if obstacle.state == "closed":
             return self._without_result(step, phrase("once.step-closed", "somebody has closed this work"))
         note = phrase("once.step-done", "already done by {}", obstacle.run_name)
@@ -71,7 +78,6 @@ class DoneWork:
         # Its id may belong to a later task.
         if not (task and task.job and obstacle.run_name in (f"{task.job.job_id}#{task.job.number}", task.task_id)):
             return None
-        self._check_not_undone(task.task_id, obstacle)
         old = read_whole_task(self._store, task.task_id, task.created_at)
         if not old or old.status != Status.SUCCESS or step.plan.job:
             return None
@@ -91,7 +97,6 @@ class DoneWork:
         (run,) = self._store.workflows([RunRef.parse(obstacle.run).id])
         if not (run and run.job and obstacle.run_name in (f"{run.job.job_id}#{run.job.number}", run.workflow_id)):
             return None
-        self._check_not_undone(run.parent or "", obstacle)
         # Some of its tasks may have been deleted.
         with suppress(InvalidWorkflow):
             if step.plan.job and (results := read_child_values(self._store, run, self._store.members(run))):
@@ -118,39 +123,6 @@ class DoneWork:
                 "To do the work again: `dts run {2} -p NAME=VALUE --again`"
             )
             raise InvalidWorkflow(phrase("once.step-no-files", english, note, user, _job_of(step)))
-
-    def _check_not_undone(self, task_id: str, obstacle: Obstacle) -> None:
-        """Raise InvalidWorkflow if the task that has done the work is a step, and was undone since."""
-        for step_id, run in self._steps_around(task_id):
-            name = name_of(step_id, run.workflow_id).partition(".")[0]
-            rollbacks = [member.name for member in self._store.members(run) if name in member.undoes]
-            for rollback in (task_id_of(run.workflow_id, member) for member in rollbacks):
-                if self._last_start(rollback) >= self._first_success(step_id):
-                    english = (
-                        "{0} has done this work, and {1} has undone it. "
-                        "To do it again: `dts run {2} -p NAME=VALUE --again`. Then retry this run"
-                    )
-                    text = phrase("once.step-undone", english, obstacle.run_name, rollback, obstacle.job_id)
-                    raise InvalidWorkflow(text)
-
-    def _steps_around(self, task_id: str) -> Iterator[tuple[str, StoredWorkflow]]:
-        """Yield a step with its workflow, and then the steps that have started that as a child run."""
-        while task_id and (task := self._store.get(task_id)) and task.workflow:
-            (run,) = self._store.workflows([task.workflow])
-            if not run:
-                return
-            yield task_id, run
-            task_id = run.parent or ""
-
-    def _last_start(self, task_id: str) -> str:
-        starts = [entry for entry in self._store.history(task_id) if entry["verb"] == Verb.START or "opened" in entry]
-        return str(starts[-1]["at"]) if starts else ""
-
-    def _first_success(self, task_id: str) -> str:
-        """The step around a child run may have failed. Then its first end counts."""
-        ends = [entry for entry in self._store.history(task_id) if Status(entry["to"]).final]
-        successes = [entry for entry in ends if entry["to"] == Status.SUCCESS]
-        return str((successes or ends or [{"at": "never"}])[0]["at"])
 
 
 def _job_of(step: Step) -> str:

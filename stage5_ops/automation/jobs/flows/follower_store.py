@@ -1,24 +1,16 @@
 """FollowerStore: the starts of jobs with `after` that are due."""
 
 import json
-from collections.abc import Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Mapping
 
-from common.features.stage5.jobs.once import Obstacle
+from common.domain.errors import InvalidJob
+from common.domain.status import Answer
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.text.phrases import decode_phrases, encode_phrases
+from common.text.phrases import decode_phrases, encode_phrases, phrase
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.base.job_keys import JobKeys
-
-
-class FollowerValues(NamedTuple):
-    """All values of a follower's run, those that its `after` gives it, and the names of the untrusted ones."""
-
-    params: Mapping[str, object]
-    given: Mapping[str, object]
-    untrusted: Sequence[str]
 
 
 class FollowerStore:
@@ -60,12 +52,14 @@ class FollowerStore:
         keys = [self._keys.after_due, self._keys.job(job_id), self._keys.after_troubles]
         return bool(self._scripts.call("skip_follower", self._by, keys, [member, json.dumps(skip)]) == "OK")
 
-    def skip_for_once(self, member: str, obstacle: Obstacle, skip: SkippedStart, values: FollowerValues) -> None:
-        """Forget a start that `once` has refused. A day that may not be done gets listed."""
-        args = [member, obstacle.job_id, json.dumps(skip), obstacle.state, *map(json.dumps, values)]
-        self._scripts.call("skip_once_follower", self._by, [], args)
+    def skip_refused(self, member: str, job_id: str, skip: SkippedStart, owed: Mapping[str, object]) -> None:
+        """Forget a start that the gate has refused. `owed` is its work, as in open_work/scripts/owing.lua."""
+        self._scripts.call("skip_refused_follower", self._by, [], [member, job_id, json.dumps(skip), json.dumps(owed)])
 
-    def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart, values: FollowerValues) -> bool:
-        """Like `skip`, but only if a pause stops this start. Returns whether one does."""
-        args = [member, job_id, json.dumps(skip), *map(json.dumps, values)]
-        return bool(self._scripts.call("leave_out_follower", self._by, [], args) == "OK")
+    def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart, owed: Mapping[str, object]) -> bool:
+        """Like `skip`, but only if a pause or a restore stops this start. Returns whether one does."""
+        args = [member, job_id, json.dumps(skip), json.dumps(owed)]
+        answer = self._scripts.call("leave_out_follower", self._by, [], args)
+        if answer == Answer.STALE_STATE:
+            raise InvalidJob(phrase("flow.changed", "the job was changed at the same time"))
+        return bool(answer == Answer.OK)

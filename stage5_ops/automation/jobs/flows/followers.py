@@ -6,15 +6,15 @@ The script that ends a run adds its followers to after:due, and the script that 
 
 import json
 import logging
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Self
 
 from common.domain.errors import AlreadyDone, DtsError, InvalidJob, Rejected
 from common.domain.status import Answer
 from common.features.stage5.flows.references import BadValue, Reference
-from common.features.stage5.jobs.once import obstacle_of
+from common.features.stage5.jobs import once
 from common.features.stage5.run_warnings import encode_warnings
 from common.features.stage5.teams.stored_run import StoredRun
 from common.process.failpoints import failpoint
@@ -24,14 +24,19 @@ from common.text.phrases import find_phrase, phrase
 from common.text.timestamps import from_seconds, to_seconds
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.documents import SkippedStart
-from stage5_ops.automation.jobs.flows.follower_store import FollowerStore, FollowerValues
+from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, value_for, with_advice
 from stage5_ops.automation.jobs.follower_days import day_warnings
+from stage5_ops.automation.jobs.formerly import heir_of
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import read_params
+from stage5_ops.automation.open_work.owed.reasons import Owed
+from stage5_ops.automation.open_work.rules.pieces import Moment, Piece, piece_of
+from stage5_ops.automation.open_work.starts import WorkStart
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.base.runs import RunRef
 
 log = logging.getLogger("dts.after")
@@ -69,6 +74,9 @@ class RunEnd:
     untrusted: list[str]
     """The parameters whose values come from untrusted tasks."""
     planned_at: str = ""
+    schedule_id: str = ""
+    """The schedule that has asked for its work, if any."""
+    day: str = ""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -77,9 +85,24 @@ class RunEnd:
         jobs = json.loads(note["lineage"])["jobs"]
         params, names = json.loads(note["params"]), note.get("untrusted", "")
         untrusted = list(params) if names == "*" else names.split()
+        starter, _, name = note["startedBy"].partition(":")
         return cls(
-            note["job"], params, note["startedBy"], to_seconds(note["at"]), jobs, untrusted, note.get("planned", "")
+            note["job"],
+            params,
+            note["startedBy"],
+            to_seconds(note["at"]),
+            jobs,
+            untrusted,
+            planned_at=note.get("planned", ""),
+            schedule_id=name if starter == "schedule" else note.get("standsInFor", ""),
+            day=note.get("day", ""),
         )
+
+    @property
+    def work_start(self) -> WorkStart:
+        """How the follower of this run starts its work."""
+        planned = to_seconds(self.planned_at) if self.planned_at else 0
+        return WorkStart("leader", Moment(self.time, "", planned, self.schedule_id, self.day), bool(self.schedule_id))
 
 
 def follower_params(revision: Revision, given: Mapping[str, Any], end: RunEnd) -> Mapping[str, Any]:
@@ -97,9 +120,16 @@ def follower_fields(
 ) -> list[str]:
     """Return the fields and values with which a follower's run records its cause, and its warnings."""
     fields = [StoredRun.due_start.name, member]
-    if warnings := encode_warnings(day_warnings(revision.job, given, end.time, end.params, jobs.definition)):
+    counts_in_utc = revision.day_zone in ("", "UTC")
+    found = day_warnings(revision.job, given, end.time, end.params, jobs.definition) if counts_in_utc else ()
+    if warnings := encode_warnings(found):
         fields += [StoredRun.warnings_json.name, warnings]
     return fields
+
+
+def follower_cause(fields: Sequence[str], end: RunEnd, untrusted: Collection[str], piece: Piece | None = None) -> Cause:
+    """Return the cause of a follower's run with these `follower_fields`. A repair gives its `piece`."""
+    return Cause(tuple(fields), end.jobs, end.time, untrusted=untrusted, follows=end.work_start, piece=piece)
 
 
 class Followers(Service):
@@ -135,7 +165,8 @@ class Followers(Service):
         due = DueStart.parse(member)
         stored = self._jobs.get(due.follower)
         after = stored.job.after if stored else None
-        if not (stored and after and after.job == end.job_id):
+        # The job may have been renamed during its run.
+        if not (stored and after and after.job in (end.job_id, heir_of(self._store, end.job_id))):
             log.warning("%s is not started after %s: it no longer follows that job", due.follower, due.run.id)
             return ""
         try:
@@ -148,25 +179,42 @@ class Followers(Service):
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
             return ""
         paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=PAUSED)
-        values = FollowerValues(follower_params(stored.current, params, end) or params, params, untrusted)
-        if self._starts.leave_out_if_paused(member, due.follower, paused, values):
+        owed = self._owed(stored.current, member, params, untrusted, end)
+        if self._starts.leave_out_if_paused(member, due.follower, paused, owed):
             return ""
         fields = follower_fields(self._jobs, stored.current, member, params, end)
-        cause = Cause(tuple(fields), end.jobs, end.time, untrusted=untrusted)
+        cause = follower_cause(fields, end, untrusted)
         start = Start(due.follower, params, end.started_by, revision=stored.revision)
         try:
             answer = self._starter.start_caused(start, cause)
         except AlreadyDone as refusal:
-            obstacle = obstacle_of(refusal)
-            skip = SkippedStart(at=paused["at"], after=due.run.id, reason=str(refusal), otherRun=obstacle.run_name)
-            self._starts.skip_for_once(member, obstacle, skip, values)
+            obstacle = once.obstacle_of(refusal)
+            why = once.with_advice(str(refusal))
+            skip = SkippedStart(at=paused["at"], after=due.run.id, reason=why, otherRun=obstacle.run_name)
+            self._starts.skip_refused(member, due.follower, skip, owed)
             return ""
         failpoint("follower-started")
-        if answer is Answer.SHUT and self._starts.leave_out_if_paused(member, due.follower, paused, values):
+        if answer is Answer.SHUT and self._starts.leave_out_if_paused(member, due.follower, paused, owed):
             return ""
         if answer is Answer.FULL:
             return phrase("flow.full", "too many tasks wait")
         return "" if answer is Answer.OK else phrase("flow.changed", "the job was changed at the same time")
+
+    def _owed(
+        self, revision: Revision, member: str, given: Mapping[str, Any], untrusted: list[str], end: RunEnd
+    ) -> Owed:
+        """Return the work that stays owed if this start is left out; nothing if the next run makes up for it."""
+        rule = Updates(self._store).rule(revision.job_id)
+        if not rule.is_dated and rule.because != "unclear":
+            return {}
+        values = read_params(revision.job.params, given)
+        moment = replace(end.work_start.moment, zone=rule.zone_for(values))
+        # If the job does not take these values, the work is owed nevertheless, and a repair says why it can't run.
+        piece = piece_of(rule, rule.values_at(end.time, moment.zone, values), moment)
+        start = {"member": member, "given": json.dumps(given), "untrusted": json.dumps(untrusted)}
+        # Work that may not count is shown, but has to be chosen.
+        reason = "paused" if rule.is_dated else "not-started"
+        return {"piece": piece.document(), "reason": reason, "follower": start} if piece else {}
 
     def _params(self, after: After, due: DueStart, end: RunEnd) -> tuple[dict[str, Any], list[str]]:
         """Return the follower's parameters, and the names of the untrusted ones. Raises BadValue or Skipped."""

@@ -40,7 +40,7 @@ LARGEST = 64 * 1_048_576
 DEFAULT_MAX_PARALLEL_ITEMS = 1000
 """The default of `atOnce`. One script stops all items that hold a slot."""
 TITLE_LENGTH = 60
-_OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs")
+_OF_STEP_ONLY = ("notify", "lateAfter", "delay", "startAt", "needs", "piece")
 _INHERITED = (
     *(StoredTask.workflow_id, StoredTask.traceparent, StoredTask.tracestate, StoredTask.scheduled_by),
     *(StoredTask.retried_by, StoredTask.vouched, StoredTask.vouched_revision, StoredTask.allows_failure),
@@ -156,7 +156,7 @@ class ItemList:
         if job:
             # Not in the plan's `params`, where an item could look like a reference.
             fields += [*StepPlan(JOB, job).fields(), StoredTask.values_json.name, compact_json(values)]
-        elif self._binder.has_once:
+        elif self._binder.has_gate:
             # It has its values, but resolve_step.lua has to check its work when it has got a slot.
             fields += StepPlan().fields()
         return Item(task, fields, sum(map(len, fields)) + len(self._step.stored.needs_json))

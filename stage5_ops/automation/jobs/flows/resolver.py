@@ -8,6 +8,7 @@ from common.clock import Clock, SystemClock
 from common.domain.errors import AlreadyDone, Rejected, Unavailable
 from common.domain.result import Reason
 from common.domain.status import Status
+from common.domain.task import Submission
 from common.features.admission.admit import admit
 from common.features.admission.work import Way
 from common.features.stage5.flows.phases import OPEN
@@ -19,6 +20,7 @@ from common.store.tasks import TaskStore
 from common.store.wakeup import WakeupSignal
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
+from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.flows.beginning import begin_run
 from stage5_ops.automation.jobs.flows.binding import Binder
 from stage5_ops.automation.jobs.flows.done_work import DoneWork
@@ -28,6 +30,9 @@ from stage5_ops.automation.jobs.flows.skips import Skips
 from stage5_ops.automation.jobs.flows.steps import End, Kind, Resolved, Step, Wait
 from stage5_ops.automation.jobs.flows.store import StepStore
 from stage5_ops.automation.jobs.flows.values import Values
+from stage5_ops.automation.open_work.rules.pieces import Moment
+from stage5_ops.automation.open_work.starts import WorkStart, piece_field
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.base.store.tasks import StoredTask
 
 log = logging.getLogger("dts.steps")
@@ -129,7 +134,17 @@ class StepResolver(Service):
         shared, names = ({}, list(_late(step))) if step.plan.named else values.share(step)
         task, changes = Binder(step, shared).bind(values.params(step, names))
         admit(self._store, [task], Way.TIME)
-        return Resolved(changes)
+        return Resolved(changes | self._piece_of(step, task))
+
+    def _piece_of(self, step: Step, task: Submission) -> dict[str, str]:
+        """Return the field `piece` of a step or an item that is the whole run of another job."""
+        is_whole_run = step.stored.item_of or (step.plan.named and not step.stored.group)
+        if not (task.job_run and is_whole_run):
+            return {}
+        rule = Updates(self._store).rule(task.job_run.job_id)
+        start = WorkStart("step", Moment(to_seconds(step.stored.created_at)))
+        piece = piece_field(self._store, rule, task.job_run.params, start)
+        return {StoredTask.piece_json.name: piece} if piece else {}
 
 
 def _late(step: Step) -> dict[str, Reference]:

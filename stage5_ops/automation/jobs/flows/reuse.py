@@ -65,7 +65,7 @@ class Reuse:
         try:
             if unfinished := self._copier.copy(step, old):
                 return unfinished
-        except (MissingObject, DamagedObject):
+        except MissingObject, DamagedObject:
             raise result_is_gone(run, name) from None
         # The log of a task that was deleted meanwhile would have looked empty.
         old = read_result(self._store, run, name)

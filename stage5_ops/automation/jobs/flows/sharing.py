@@ -8,7 +8,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from common.domain.ids import name_of
 from common.domain.task_limits import CALL
@@ -29,7 +29,6 @@ SMALL, ALL_COPIES = 1024, 1_048_576
 """A value is shared if it has more than SMALL characters of JSON, and its copies would have more than ALL_COPIES."""
 REMEMBERED = 32
 """How many results are kept between the turns of the resolver."""
-T = TypeVar("T")
 
 
 class Sharing:
@@ -42,7 +41,7 @@ class Sharing:
         self._store = store
         self._known: dict[Hashable, Any] = {}
 
-    def remember(self, key: Hashable, compute: Callable[[], T]) -> T:
+    def remember[T](self, key: Hashable, compute: Callable[[], T]) -> T:
         """Return the earlier result for this key, or compute it."""
         result: T = self._known.pop(key) if key in self._known else compute()
         self._known[key] = result

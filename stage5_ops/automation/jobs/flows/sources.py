@@ -33,7 +33,7 @@ class Source:
     """Whether it may have the marks of a function's result."""
 
     @classmethod
-    def of_list(cls, parts: Sequence["Source"]) -> "Source":
+    def of_list(cls, parts: Sequence[Source]) -> Source:
         """Join the values of shards, machines or items. If all of them were skipped, their step was."""
         skipped = parts and all(part.gaps == SKIPPED for part in parts)
         gaps = SKIPPED if skipped else gaps_of_parts(enumerate(part.gaps for part in parts))
@@ -43,20 +43,20 @@ class Source:
         """Return the gaps of one of its parts."""
         return self.gaps.get(str(key), "") if isinstance(self.gaps, dict) else self.gaps
 
-    def part(self, key: str | int) -> "Source":
+    def part(self, key: str | int) -> Source:
         """Return the part with this key or position, which must exist."""
         return Source(self.value[key], self.gaps_at(key), self.encoded)
 
-    def as_plain(self) -> "Source":
+    def as_plain(self) -> Source:
         """Return it as commands, jobs, pointers and conditions see it."""
         return self._converted(plain) if self.encoded else self
 
-    def as_encoded(self) -> "Source":
+    def as_encoded(self) -> Source:
         """Return it as a function gets it."""
         found = self._converted(escaped) if not self.encoded and has_marks(self.value) else self
         return Source(found.value, found.gaps, encoded=True)
 
-    def _converted(self, convert: Callable[[Any], Any]) -> "Source":
+    def _converted(self, convert: Callable[[Any], Any]) -> Source:
         if not (self.gaps and isinstance(self.gaps, dict) and isinstance(self.value, list | dict)):
             return Source(convert(self.value), self.gaps)
         if kind_of(self.value):

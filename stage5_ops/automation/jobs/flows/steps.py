@@ -93,7 +93,7 @@ class End:
     gaps: Gaps = ""
 
     @classmethod
-    def skipped(cls, why: str, cause: str) -> "End":
+    def skipped(cls, why: str, cause: str) -> End:
         """Return the end of a skipped step. `cause` is as in WorkflowTaskState."""
         return cls(Status.CANCELLED, why, fields={StoredTask.cause.name: cause}, reason=Reason.SKIPPED)
 

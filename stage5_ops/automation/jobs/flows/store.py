@@ -75,7 +75,7 @@ class StepStore:
     def commit(self, step: Step, outcome: Resolved | End | Wait) -> Answer:
         """Store a decision. STALE_STATE if the step has changed since it was read.
 
-        Raises AlreadyDone if it would run a job with `once`, and must not do that work now.
+        Raises AlreadyDone if the gate refuses the work of the job that it would run.
         """
         fields = dict(outcome.fields)
         match outcome:

@@ -57,7 +57,7 @@ class Values:
             except Skipped as error:
                 why = phrase("skipped.because", "skipped: {}", str(error))
                 return _skipped_like(skipped) if skipped else End.skipped(why, f"ok {step.task_id}")
-            except (BadValue, InvalidWorkflow):
+            except BadValue, InvalidWorkflow:
                 # That fails the step later, unless it is skipped for another reason.
                 return None
         return None
@@ -125,7 +125,9 @@ class Values:
     def _of_tasks(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> list[Source]:
         self._check_all(step, task_ids, wanted)
         if (key := tuple(task_ids)) not in self._values:
-            self._values[key] = list(map(_source_of, self._read(task_ids), self._returned(step, task_ids)))
+            self._values[key] = list(
+                map(_source_of, self._read(task_ids), self._returned(step, task_ids), strict=False)
+            )
         return self._values[key]
 
     def _check_all(self, step: Step, task_ids: Sequence[str], wanted: str | None) -> None:

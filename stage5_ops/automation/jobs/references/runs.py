@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from common.domain.errors import InvalidSchedule, InvalidWorkflow, Rejected
 from common.domain.task import Submission, TaskSpec
@@ -25,12 +25,10 @@ from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.parameter_uses import placeholders_of
 from stage5_ops.automation.jobs.references.step_types import why_values_misfit
+from stage5_ops.automation.jobs.runs import Lookup as Lookup  # noqa: PLC0414
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
-from stage5_ops.automation.jobs.step_days import Lookup as Lookup  # noqa: PLC0414
-from stage5_ops.automation.jobs.step_days import step_day
 from stage5_ops.automation.jobs.values import check_values, without_late
 
-Spec = TypeVar("Spec", bound=TaskSpec)
 CHILD_STEP = "# job "
 """How the content of a step begins that starts a child run."""
 
@@ -104,14 +102,8 @@ def resolve_workflow(lookup: Lookup, workflow: Workflow, request: RunRequest) ->
         project=workflow.project,
         written=workflow.model_copy(update={"tasks": written}),
     )
-    day = step_day(lookup, workflow.tasks.values(), request.time, request.timezone)
-    marked = resolved.as_run(outer).with_trust(workflow.trust).with_start_field(StoredWorkflow.step_day.name, day)
+    marked = resolved.as_run(outer).with_trust(workflow.trust)
     return marked.with_start_field(StoredWorkflow.timezone.name, request.timezone)
-
-
-def step_day_of(run: Submission | Workflow) -> str:
-    """Return the day that the steps of a resolved run work on, or ''."""
-    return run.start_fields.get(StoredWorkflow.step_day.name, "")
 
 
 def scheduled_run(
@@ -198,11 +190,17 @@ def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -
     if run and named.late_names:
         # The server builds the run again from these.
         fields["params"] = dict(request.params)
-    if run and (named.late_names or revision.job.once):
+    if run and (named.late_names or (may_have_gate(revision.job) and not (named.on_each or named.shards))):
         # A task-manager resolves such a step. So it does not hold its work while it waits for its needs.
         run = replace(run, definition=compact_json(revision.job.document()))
     step = WorkflowTaskSpec.model_construct(**fields).with_written_needs(named.written_needs)
     return step.as_run(run).with_trust(task.trust)
+
+
+def may_have_gate(job: Job) -> bool:
+    """Return whether a step that runs this job may do work that must not be done twice."""
+    has_date = any(parameter.kind == "date" for parameter in job.params.values())
+    return bool(job.once) or (has_date and job.repair != "last")
 
 
 def _child_step(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
@@ -288,7 +286,7 @@ def _child_trust(lookup: Lookup, named: WorkflowTaskSpec, workflow: Workflow) ->
     return trust.also_by(part.written_by for part in inner)
 
 
-def _with_time(task: Spec, schedule_id: str, turn: PendingRun) -> Spec:
+def _with_time[Spec: TaskSpec](task: Spec, schedule_id: str, turn: PendingRun) -> Spec:
     return task.model_copy(update=schedules.run_fields(task, schedule_id, turn))
 
 

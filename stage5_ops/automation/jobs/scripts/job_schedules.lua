@@ -2,15 +2,13 @@
 -- It has its `calendar` or '', the `calendar_revision` with which its times were computed, and '1' in `admin` if an admin
 -- stores it. `by_owner` is true if the job that owns the schedule writes it.
 local Borders = require 'stage5_ops.automation.projects.scripts.borders'
-local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
 local History = require 'lib.history'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Status = require 'lib.status'
 local Time = require 'lib.time'
-local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
-local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
+local WorkChanges = require 'stage5_ops.automation.open_work.scripts.changes'
 local Workflows = require 'lib.workflows'
 
 -- Removes a schedule from those that use a calendar, if it has one.
@@ -55,7 +53,7 @@ local function on_write_schedule(new)
     redis.call('HSET', schedule, 'writtenBy', by)
   end
   if not new.by_owner then
-    WorkIndex.note_schedule(id, spec)
+    WorkChanges.note_schedule(id, hmget(schedule, 'spec'), spec)
     RunOrder.follow_schedule(id, hmget(schedule, 'spec'), spec, new.overlap)
   end
   if string.find(spec, '"lateAfter"', 1, true)
@@ -68,14 +66,10 @@ end
 -- Called before a schedule is deleted. Returns false if a job owns it, which keeps it from being deleted.
 local function release_schedule(schedule, id)
   local owned, calendar = hmget(schedule, 'ownedByJob', 'calendar')
-  if not owned then
-    Gaps.close(id)
-  end
   leave_calendar(not owned and calendar, id)
   ProjectLists.index_name(id, hmget(space .. 'job:' .. id, 'revision'))
-  WorkRecords.forget(id, 'job')
   if not owned then
-    WorkIndex.forget_schedule(id)
+    WorkChanges.note_schedule(id, (hmget(schedule, 'spec')))
     RunOrder.follow_schedule(id, (hmget(schedule, 'spec')))
   end
   Pauses.forget(id, 'job')

@@ -3,16 +3,15 @@
 --         OK; SAME: it has this definition and source already; CONFLICT: it has another revision; NOT_FOUND: it was
 --         deleted; FENCED: the old or the new revision has secrets, and the caller is not an admin;
 --         STALE_STATE: the schedule with its id was changed meanwhile, or is not the job's, or its calendar was changed
-local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
+local Formerly = require 'stage5_ops.automation.jobs.scripts.formerly'
 local History = require 'lib.history'
 local JobSchedules = require 'stage5_ops.automation.jobs.scripts.job_schedules'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Schedules = require 'lib.schedules'
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.automation.jobs.scripts.shared'
 local Time = require 'lib.time'
-local WorkIndex = require 'stage5_ops.automation.open_work.scripts.work_index'
-local WorkKeys = require 'stage5_ops.automation.open_work.scripts.work_keys'
+local WorkChanges = require 'stage5_ops.automation.open_work.scripts.changes'
 
 -- `seen` is the revision that the caller saw: '' for any, '0' for none. `admin`, `secrets` and `sets_source` are '1' for
 -- yes. `spec` is JSON, like the `summary` that lists show. `git_commit` can be ''. Without a schedule, `schedule.id` is nil.
@@ -32,6 +31,11 @@ elseif admin ~= '1' and (secrets == '1' or old_secrets == '1') then
   return { 'FENCED', '' }
 elseif seen ~= '' and seen ~= (revision or '0') then
   return { revision and 'CONFLICT' or 'NOT_FOUND', '' }
+end
+
+local refusal = old_digest ~= digest and Formerly.refusal(id, spec, admin)
+if refusal then
+  return { refusal, '' }
 end
 
 if old_digest ~= digest and schedule.id then
@@ -64,15 +68,13 @@ end
 if admin == '1' then
   redis.call('HDEL', approvals, id)
 end
-local days_before = revision and Gaps.job_text(id)
 Shared.index_follower(id, hmget(job, 'summary'), summary)
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,
   'updatedAt', Time.stamp, 'updatedBy', by)
-WorkKeys.follow_definition(id)
-WorkIndex.refresh(id)
+Formerly.on_put(id, spec)
+WorkChanges.note_definition(id)
 RunOrder.follow_definition(id)
-Gaps.on_put_job(id, days_before)
 local commit = git_commit ~= '' and ',"commit":' .. cjson.encode(git_commit) or ''
 redis.call('HSET', revisions, text, spec, text .. ':about',
   '{"updatedAt":"' .. Time.stamp .. '","updatedBy":' .. History.author.json .. commit .. '}')

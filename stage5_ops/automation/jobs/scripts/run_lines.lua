@@ -6,7 +6,6 @@
 -- unless that is the first kind.
 local Nesting = require 'stage5_ops.base.store.scripts.nesting'
 local Time = require 'lib.time'
-local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
 
 local function single_task(run)
   return string.match(run, '^task:(.*)')
@@ -68,6 +67,28 @@ local function is_rollout(job)
   return rollouts[job]
 end
 
+local function digest(text)
+  return string.sub(redis.sha1hex(text), 1, 16)
+end
+
+local function as_text(value)
+  local is_empty = value == nil or value == cjson.null or type(value) == 'table' and not next(value)
+  return is_empty and '' or type(value) == 'table' and cjson.encode(value) or tostring(value)
+end
+
+-- Returns a text that is equal for equal parameters (JSON). Defaults are left out, so that a job can gain or lose one.
+local function digest_of(job, params)
+  local declared = params ~= '{}' and decoded(hmget(space .. 'job:' .. job, 'spec')).params or {}
+  local digests = {}
+  for name, value in pairs(decoded(params)) do
+    if as_text(value) ~= as_text((declared[name] or {}).default) then
+      table.insert(digests, digest(name .. '=' .. as_text(value)))
+    end
+  end
+  table.sort(digests)
+  return digest(table.concat(digests))
+end
+
 -- Returns the line that today's definitions give a run, or a false value.
 local function wanted_line(run)
   local job, params = hmget(key_of(run), 'job', 'jobParams')
@@ -84,7 +105,7 @@ local function wanted_line(run)
   if overlap == 'allow' then
     return false
   elseif job then
-    return job_line(job) .. ':' .. WorkIds.of_params(job, params)
+    return job_line(job) .. ':' .. digest_of(job, params)
   end
   return overlap and space .. 'schedules:line:' .. schedule
 end

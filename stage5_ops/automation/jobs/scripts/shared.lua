@@ -1,7 +1,9 @@
 -- What put_job and delete_job have in common.
 local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
-local Gaps = require 'stage5_ops.automation.gaps.scripts.gaps'
 local JobSchedules = require 'stage5_ops.automation.jobs.scripts.job_schedules'
+local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
+local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
+local WorkChanges = require 'stage5_ops.automation.open_work.scripts.changes'
 
 -- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
 local function index_follower(id, old_summary, new_summary)
@@ -23,11 +25,39 @@ end
 local function drop_own_schedule(schedule, id)
   local owned, calendar = hmget(schedule.key, 'ownedByJob', 'calendar')
   if owned then
-    Gaps.close(id)
     JobSchedules.leave_calendar(calendar, id)
     redis.call('UNLINK', schedule.key, schedule.history)
     redis.call('ZREM', schedule.index, id)
   end
 end
 
-return { index_follower = index_follower, drop_own_schedule = drop_own_schedule }
+-- Deletes a job, if it exists, with its revisions and its own schedule.
+local function delete_job(id)
+  local job, schedule = space .. 'job:' .. id, space .. 'schedule:' .. id
+  local revision, summary = hmget(job, 'revision', 'summary')
+  if not revision then
+    return
+  end
+  redis.call('HSET', space .. 'jobs:deleted', id, revision)
+  -- No description can match, because JSON escapes its quotes.
+  local keep = string.match(summary or '', '"keep": ?(%d[%d.e+]*)')
+  if keep then
+    redis.call('HSET', space .. 'jobs:keep', id, keep)
+  else
+    redis.call('HDEL', space .. 'jobs:keep', id)
+  end
+  local last = decoded(summary)
+  if last.approval then
+    redis.call('HSET', space .. 'jobs:approvals', id,
+      cjson.encode({ revision = tonumber(revision), approval = last.approval, freeSteps = last.freeSteps }))
+  end
+  index_follower(id, summary)
+  redis.call('UNLINK', job, job .. ':revisions')
+  redis.call('SREM', space .. 'jobs:all', id)
+  drop_own_schedule({ key = schedule, history = schedule .. ':history', index = space .. 'schedules:next' }, id)
+  WorkChanges.note_definition(id)
+  Pauses.forget(id, 'schedule')
+  ProjectLists.index_name(id, hmget(schedule, 'revision'))
+end
+
+return { index_follower = index_follower, drop_own_schedule = drop_own_schedule, delete_job = delete_job }

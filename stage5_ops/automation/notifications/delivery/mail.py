@@ -57,7 +57,7 @@ class MailServer:
             port = parts.port or PORTS[parts.scheme]
             if not parts.hostname or "@" in parts.path + parts.query + parts.fragment:
                 port = 0
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             # Python's text can contain a part of the password.
             port = 0
         if not port:

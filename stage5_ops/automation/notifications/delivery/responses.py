@@ -18,7 +18,7 @@ def response_fields(answer: bytes) -> dict[str, Any] | None:
     """Return the JSON object in an answer, or None if it is something else."""
     try:
         fields = json.loads(answer)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return fields if isinstance(fields, dict) else None
 

@@ -79,7 +79,7 @@ class WebhookClient:
                 self._route(parts.scheme, host, parts.port or (443 if parts.scheme == "https" else 80))
         except PrivateAddress as error:
             return str(error)
-        except (NotSent, OSError, ValueError):
+        except NotSent, OSError, ValueError:
             # A name that is unknown now may be known later.
             pass
         return ""

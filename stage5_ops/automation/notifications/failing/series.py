@@ -37,7 +37,7 @@ class Series:
     schedule: StoredSchedule | None
 
     @classmethod
-    def of_schedule(cls, schedule: StoredSchedule) -> "Series":
+    def of_schedule(cls, schedule: StoredSchedule) -> Series:
         return cls(schedule.schedule_id, schedule.owned_by_job, schedule)
 
     @property

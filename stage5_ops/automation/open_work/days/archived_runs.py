@@ -6,7 +6,7 @@ from contextlib import suppress
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from common.transports.redis.fields import text_field
-from stage5_ops.automation.open_work.days.store import Record
+from stage5_ops.automation.open_work.days.store import WorkOfRun
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
@@ -17,7 +17,7 @@ MOST_RUNS = 200
 _WORK = text_field("work")
 
 
-def archived_runs_of(store: TaskStore, job_id: str, work_ids: Collection[str], since: float) -> list[Record]:
+def archived_runs_of(store: TaskStore, job_id: str, work_ids: Collection[str], since: float) -> list[WorkOfRun]:
     """Like DayStore.runs_of, for the archive. Returns none while that is unavailable. Raises Unavailable."""
     source = source_of(store)
     if not (work_ids and source and source.border() >= since * 1000):

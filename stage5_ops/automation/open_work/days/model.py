@@ -47,7 +47,7 @@ class DayWork(TypedDict):
     """Empty if dts has no record of it."""
     state: DayState
     count: int
-    """How many times of a schedule it stands for; 0 if it only explains an empty day."""
+    """Usually 1. More if several times of a schedule have done it, and 0 if it only explains an empty day."""
     params: dict[str, Value]
     scheduleId: NotRequired[str]
     """The schedule that has asked for it, which may be that of the job that it follows, or may be gone."""
@@ -59,8 +59,6 @@ class DayWork(TypedDict):
     closed: Closing | None
     choice: str | None
     """Its name in a repair's `choose`, if a repair can take it."""
-    maybeDone: NotRequired[bool]
-    """Whether it was open in a restored backup, so that the old system may have done it since."""
     otherSuccesses: NotRequired[list[OtherSuccess]]
     """Only a person knows whether one of these has done this work."""
     waitsFor: NotRequired[str]
@@ -82,15 +80,13 @@ class Day(TypedDict):
     """How many of them are open or unknown."""
     repairable: bool
     """Whether a repair can take some of its work."""
-    maybeDone: NotRequired[bool]
-    """Whether the old system may have done some of its open work since a restored backup."""
 
 
 class ScheduleDays(TypedDict):
-    """The part of a job's days that one schedule asks for. A follower has the schedules of the job that it follows."""
+    """The days of one series of work, like one region. A follower has the schedules of the job that it follows."""
 
     scheduleId: str
-    """`*` for the work that fits no schedule, like a manual run with other values."""
+    """The first schedule that asks for it; `*` for the work that fits none, like a manual run with other values."""
     params: dict[str, Value]
     """The values that tell it from the other schedules; empty if there are none."""
     days: list[Day]
@@ -109,7 +105,7 @@ class JobDays(TypedDict):
     """How much open or unknown work it has before the first of the table's days."""
     days: list[Day]
     schedules: NotRequired[list[ScheduleDays]]
-    """The same days for each schedule, if it has several. Faults come first, but a follower has its leader's order."""
+    """The same days for each series, if it has several. Faults come first, but a follower has its leader's order."""
 
 
 class DayTable(TypedDict):

@@ -49,7 +49,7 @@ class Families:
             ids = {place.job_id for place in family}
             rank = next((rank for rank, jobs in enumerate(urgent) if not ids.isdisjoint(jobs)), len(urgent))
             # Nobody asks for the days of a job that only people start.
-            if rank < len(urgent) or index.leaders[job_id] or any(member in index.schedules for member in ids):
+            if rank < len(urgent) or index.leaders[job_id] or job_id in index.scheduled:
                 ranked.append((rank, family))
         return [place for _, family in sorted(ranked, key=lambda pair: pair[0]) for place in family]
 

@@ -3,70 +3,28 @@
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, NotRequired, TypedDict
+from datetime import date, timedelta
+from typing import Any
 
 from common.features.schedules.decision import ON_TIME
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from stage5_ops.automation.open_work.model import OwnerKind
+from common.transports.redis.client import redis_errors
+from stage5_ops.automation.open_work.keys import CERTAIN_LISTS, DATED, OPEN_LISTS, work_key
+from stage5_ops.automation.open_work.record_store import RecordStore
+from stage5_ops.automation.open_work.records import Record
+from stage5_ops.automation.open_work.rules.periods import start_in_utc
+from stage5_ops.automation.open_work.rules.rule import Rule
+from stage5_ops.automation.open_work.rules.rule_store import RuleStore
+from stage5_ops.automation.open_work.updates import ALL
+from stage5_ops.base.job_keys import JobKeys
 
-ROWS_PER_SCRIPT = 5
-"""A row usually has 20 records, and never more than 3,400."""
+MARGIN = timedelta(days=3)
+"""Records are found by their period. A period that is a time in UTC can be up to this far from its day."""
+MOST_DUE_STARTS = 200
 
-Record = Mapping[str, Any]
-"""A record of open, done or closed work, or of an unfinished run (automation/open_work/scripts/open_work.lua)."""
-
-
-class StoredTimes(TypedDict):
-    """A schedule. `timetable`, `params` and `paused` are JSON, and the others are as in its hash."""
-
-    id: str
-    timetable: str
-    params: str
-    catchUp: NotRequired[str]
-    jitter: NotRequired[int]
-    paused: str
-    waiting: str
-    isStuck: bool
-    createdAt: str
-    updatedAt: str
-    since: str
-    last: str
-    next: str
-
-
-class DueStart(TypedDict):
-    """A follower's run that is about to start. `ended` is its value in after:ends."""
-
-    ended: str
-    isStuck: bool
-
-
-class StoredRow(TypedDict):
-    """A job, or a schedule without one. Lua writes an empty list as an empty object."""
-
-    kind: OwnerKind
-    createdAt: str
-    rules: Mapping[str, Any]
-    """See stage5_ops/automation/open_work/scripts/work_rules.lua."""
-    zone: NotRequired[str | None]
-    after: NotRequired[Mapping[str, Any] | None]
-    defaults: Mapping[str, Any]
-    daysSince: NotRequired[str]
-    """Since when each of its days gets a record."""
-    droppedUntil: float
-    """Up to which time records may have been dropped, in ms since 1970."""
-    older: int
-    """How many records of open work are too old to be in `records`."""
-    records: Mapping[str, str]
-    """JSON, by fields like `done:<work id>`."""
-    running: Sequence[Record]
-    notes: Sequence[str]
-    """Those of left_out_store.py."""
-    gaps: Sequence[str]
-    """Those of gap.py, also if they are not stored yet."""
-    dueStarts: Sequence[DueStart]
-    schedules: Sequence[StoredTimes]
+WorkOfRun = Mapping[str, Any]
+"""The `run`, `number` and `createdAt` of a run, and the id of its `work`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,8 +33,8 @@ class Index:
 
     leaders: Mapping[str, str]
     """Each of them, with the job that it follows, or ''."""
-    schedules: Mapping[str, Sequence[str]]
-    """By their job."""
+    scheduled: frozenset[str]
+    """The jobs that have a schedule."""
     owing: frozenset[str]
     """The jobs that have open work."""
     failed: frozenset[str]
@@ -89,34 +47,67 @@ class DayStore:
     """Thread-safe; raises Unavailable. It does not check who may see a job."""
 
     def __init__(self, store: TaskStore) -> None:
-        self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
+        self._store = store
+        self._redis = store.redis
+        self._keys = store.keys
+        self._records = RecordStore(store)
 
-    def index(self) -> Index:
-        found = json.loads(self._reads.call("list_rows", "", [], [int(ON_TIME * 1000)]))
-        jobs = _as_dict(found["schedules"])
-        schedules: dict[str, list[str]] = {}
-        for schedule_id, job_id in jobs.items():
-            schedules.setdefault(job_id, []).append(schedule_id)
-        overdue = frozenset(jobs[schedule_id] for schedule_id in found["overdue"] if schedule_id in jobs)
+    def index(self, now: float) -> Index:
+        with redis_errors():
+            leaders: dict[Any, Any] = self._redis.hgetall(self._keys.namespace + DATED)
         return Index(
-            _as_dict(found["dated"]), schedules, frozenset(found["owing"]), frozenset(found["failed"]), overdue
+            leaders,
+            self._scheduled([job_id for job_id, leader in leaders.items() if not leader]),
+            frozenset(self._records.job_ids(OPEN_LISTS)),
+            frozenset(self._records.job_ids(CERTAIN_LISTS)),
+            self._overdue(now),
         )
 
-    def rows(self, job_ids: Sequence[str], index: Index, since: float) -> dict[str, StoredRow]:
-        """Return these jobs with their records from `since` on, in seconds since 1970."""
-        asked = [{"id": job_id, "schedules": sorted(index.schedules.get(job_id, ()))} for job_id in job_ids]
-        found = []
-        for first in range(0, len(asked), ROWS_PER_SCRIPT):
-            batch = json.dumps(asked[first : first + ROWS_PER_SCRIPT])
-            found += json.loads(self._reads.call("read_rows", "", [], [int(since * 1000), batch]))
-        return dict(zip(job_ids, found, strict=True))
+    def records(self, rule: Rule, first: date, last: date) -> list[Record]:
+        """Return the records of these days, and some of the days around them."""
+        found = self._records.between(rule.job_id, str(first - MARGIN), str(last + MARGIN))
+        return self._records.with_other_successes(rule, found)
 
-    def runs_of(self, job_id: str, work_ids: Sequence[str], since: float) -> list[Record]:
+    def count_open_before(self, job_id: str, first: date) -> int:
+        """Return how much open work is too old for `records` to return it, or has no day."""
+        (lists,) = self._records.listed([job_id], OPEN_LISTS, ALL)
+        work_ids = [work_id for listed in lists.values() for work_id, _ in listed]
+        with redis_errors():
+            positions = self._redis.zmscore(work_key(self._keys, job_id, "periods"), work_ids) if work_ids else []
+        border = start_in_utc(str(first - MARGIN)) * 1000
+        return sum(position is None or position < border for position in positions)
+
+    def due_starts(self) -> dict[tuple[str, str], bool]:
+        """Return each follower that is about to start with the run that it follows, and whether a try has failed."""
+        keys = JobKeys(self._keys)
+        with redis_errors():
+            members = list(map(str, self._redis.zrange(keys.after_due, 0, MOST_DUE_STARTS - 1)))
+            troubles = self._redis.hmget(keys.after_troubles, members) if members else []
+        starts = {}
+        for member, trouble in zip(members, troubles, strict=True):
+            follower, run, _ = member.split()
+            starts[follower, run] = trouble is not None
+        return starts
+
+    def runs_of(self, job_id: str, work_ids: Sequence[str], since: float) -> list[WorkOfRun]:
         """Return the runs of this work from `since` on that are still in Redis, the oldest first."""
+        reads = Scripts(self._redis, self._keys, f"{__package__}.scripts", only_read=True)
         wanted = json.dumps(dict.fromkeys(work_ids, True))
-        return list(json.loads(self._reads.call("runs_of_work", "", [], [job_id, int(since * 1000), wanted])))
+        return list(json.loads(reads.call("runs_of_work", "", [], [job_id, int(since * 1000), wanted])))
 
+    def _scheduled(self, job_ids: Sequence[str]) -> frozenset[str]:
+        with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
+            checks = self._redis.zmscore(self._keys.schedules, list(job_ids)) if job_ids else []
+            without_own = [job_id for job_id, check in zip(job_ids, checks, strict=True) if check is None]
+            for job_id in without_own:
+                pipe.exists(work_key(self._keys, job_id, "schedules"))
+            has_separate = pipe.execute()
+        manual = (job_id for job_id, found in zip(without_own, has_separate, strict=True) if not found)
+        return frozenset(job_ids).difference(manual)
 
-def _as_dict(fields_and_values: Sequence[str]) -> dict[str, str]:
-    items = iter(fields_and_values)
-    return dict(zip(items, items, strict=True))
+    def _overdue(self, now: float) -> frozenset[str]:
+        with redis_errors():
+            late = set(self._redis.zrangebyscore(self._keys.schedules, "-inf", (now - ON_TIME) * 1000))
+        waiting = RuleStore(self._store).read(self._records.job_ids(["waiting"])) if late else []
+        rules = (stored.rule for stored in waiting)
+        return frozenset(rule.job_id for rule in rules if any(each.schedule_id in late for each in rule.schedules))

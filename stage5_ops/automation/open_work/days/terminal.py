@@ -32,7 +32,6 @@ _REASONS = {
     "schedule-paused": "left out by a paused schedule",
     "schedule-changed": "lost by a change of its schedule",
     "not-started": "not started by the job that it follows",
-    "unknown": "unknown after a restore",
     "overdue": "not started by a scheduler yet",
     "leader": "waiting for the job that it follows",
 }
@@ -111,8 +110,6 @@ def _not_done(row: JobDays) -> Iterator[str]:
         first, *rest = (day["day"] for day in group)
         if reason:
             yield f"{f'{first} to {rest[-1]}' if rest else first} {_REASONS.get(reason, reason)}"
-    if doubtful := [day["day"] for day in row["days"] if day.get("maybeDone")]:
-        yield f"{', '.join(doubtful)} may have been done since the backup"
 
 
 def _advice(table: DayTable, *, of_one_job: bool) -> Iterator[str]:
@@ -124,10 +121,7 @@ def _advice(table: DayTable, *, of_one_job: bool) -> Iterator[str]:
             ["To repair them:", *command, *(f"--also {reason}" for reason in _TO_CHOOSE if reason in reasons)]
         )
     if "unknown" in reasons:
-        yield "Close the unknown days that the old system has done: dts job close JOB --day DATE --note TEXT"
+        yield "Check the unknown days, and close those that are done: dts job close JOB --day DATE --note TEXT"
         yield " ".join(["Then run the others:", *command, "--also unknown"])
-    without_record = {day["reason"] for day in days if not day["repairable"]}
-    if "paused" in without_record:
-        yield "A paused job owes its days, and `dts job resume JOB` offers to run them."
-    if without_record & {"overdue", "unknown"}:
+    if any(day["reason"] == "overdue" for day in days):
         yield "`dts status` says why schedules don't start their runs."

@@ -1,11 +1,12 @@
--- allow_again: lets the caller's next start of some work pass, although its job has `once`.
--- Returns OK; NOT_FOUND: there is no such job with `once`
-local Once = require 'stage5_ops.automation.open_work.scripts.once'
+-- allow_again: lets the caller's next start of some work pass the gate.
+-- Returns OK; NOT_FOUND: there is no such job whose days count
+local Gate = require 'stage5_ops.automation.open_work.scripts.gate'
+local Records = require 'stage5_ops.automation.open_work.scripts.records'
 
 local job, work, seconds = unpack(ARGV, 3, 5)
 
-if not hmget(space .. 'work:' .. job, 'once') then
+if Records.mode_of(job) == 'last' then
   return 'NOT_FOUND'
 end
-Once.allow_again(job, work, seconds)
+Gate.allow_again(job, work, seconds)
 return 'OK'

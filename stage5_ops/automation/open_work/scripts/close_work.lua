@@ -1,24 +1,43 @@
--- close_work: closes open work of a job with a note, or the work of an unfinished run that is about to be cancelled.
--- Returns the ids of the work that it has closed
-local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
-local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
+-- close_work: closes some work of a job with a note. Work in progress can be closed only once its run is cancelled.
+-- Returns {the ids of the work that it has closed, the names of the runs that are in the way}
+local Outcomes = require 'stage5_ops.automation.open_work.scripts.outcomes'
+local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local Time = require 'lib.time'
-local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
--- `chosen` is a JSON list of ids, or '' for all that is listed by default.
-local job, note, chosen = unpack(ARGV, 3, 5)
+-- `pieces` need not have records, so a future day can be closed.
+local job, note, pieces = ARGV[3], ARGV[4], decoded(ARGV[5])
 
-local closed = {}
-for _, id in ipairs(chosen == '' and redis.call('ZRANGE', space .. 'work:' .. job .. ':open', 0, -1) or decoded(chosen)) do
-  local known = OpenWork.state(job, id)
-  local open = known.open or known.running and OpenWork.record_if_cancelled(known.running.run)
-  if open then
-    WorkRecords.remove_open(job, id)
-    WorkRecords.put_settled(job, 'closed', id,
-      { by = by, at = Time.stamp, note = note, params = open.params, plannedAt = open.plannedAt,
-        schedule = open.schedule, day = open.day, run = open.run, number = open.number })
-    LeftOut.note_unstarted_followers(job, open, '')
-    closed[#closed + 1] = id
+local function is_cancelled(name)
+  for _, id in ipairs(Outcomes.task_ids(name)) do
+    local requested, status, reason = hmget(space .. 'task:' .. id, 'cancelRequested', 'status', 'reason')
+    if requested == '1' or status == 'CANCELLED' and reason ~= 'SKIPPED' then
+      return true
+    end
   end
 end
-return closed
+
+local function run_in_the_way(id)
+  for _, name in ipairs(Records.running(job, id)) do
+    if not is_cancelled(name) then
+      return Records.title_of(job, Records.run_named(name))
+    end
+  end
+end
+
+local closed, in_the_way = {}, {}
+for _, piece in ipairs(pieces) do
+  local record = Records.read_or_new(piece)
+  local run = run_in_the_way(piece.id)
+  if run then
+    table.insert(in_the_way, run)
+  elseif not Records.is_settled(record) or record.provisional then
+    Records.decide(record, 'closed')
+    record.closed = { by = by, at = Time.stamp, note = note }
+    record.schedule = record.schedule or piece.schedule
+    record.owed = Records.mode_of(job) ~= 'last' or nil
+    Records.put(record)
+    Records.pass_to_followers(record)
+    table.insert(closed, piece.id)
+  end
+end
+return { closed, in_the_way }

@@ -1,5 +1,4 @@
 -- Finds the times of a schedule that a pause of its job leaves out. `schedule` and `time` are as in fire.lua.
-local LeftOut = require 'stage5_ops.automation.gaps.scripts.left_out'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Time = require 'lib.time'
 
@@ -45,7 +44,6 @@ end
 -- Each time that a pause leaves out passes here once. One that has waited has no `pause_id`.
 local function leave_out(schedule, time, pause_id)
   local written = as_written(time)
-  LeftOut.note_time(owner_of(schedule).id, schedule.id, written, pause_id)
   local members = pause_id and join_last_entry(schedule, written, pause_id) or '"time":"' .. written .. '"'
   if string.match(time, 'Z$') then
     -- The metric of all schedules does not count it, because an alert watches that.

@@ -1,13 +1,11 @@
 -- Lets a repair start work only if it is still owed, in the script that retries or creates the run
 -- (stage5_ops/automation/repairs). A `ticket` names one item of a repair: the repair's id, a blank, and a
 -- position. A run's `name` is its key without the namespace.
-local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local People = require 'stage5_ops.base.store.scripts.people'
+local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local RunState = require 'lib.run_state'
 local Runs = require 'stage5_ops.automation.jobs.scripts.runs'
-
-local MOST_SEARCHED = 200
 
 -- Returns an item with its `progress`, and the `key` and `field` in which that is stored.
 local function read_item(ticket)
@@ -41,10 +39,7 @@ end
 -- Returns the names of a job's runs that have not ended.
 local function unfinished_runs(job)
   local names = {}
-  local entries =
-    redis.call('ZRANGEBYLEX', space .. 'works:unfinished', '[' .. job .. ' ', '(' .. job .. '!', 'LIMIT', 0, MOST_SEARCHED)
-  for _, entry in ipairs(entries) do
-    local name = string.match(entry, '%S+$')
+  for _, name in ipairs(Records.running(job)) do
     names[#names + 1] = goes_on(id_of(name)) and name or nil
   end
   return names
@@ -78,37 +73,43 @@ local function run_in_the_way(item)
   end
 end
 
+-- Returns the title of a manual run for the same period. If it succeeds with other values, this work is unknown.
+local function manual_run_for(record)
+  for _, name in ipairs(record.period and Records.running(record.job) or {}) do
+    local piece, ticket = hmget(space .. name, 'piece', 'repair')
+    piece = decoded(piece)
+    if piece.period == record.period and not (piece.isOwed or ticket) then
+      return title_of(name)
+    end
+  end
+end
+
 -- Returns the code of the reason why an item can't start now (reasons.py), and whom that is about. Nothing if it can.
 local function obstacle(ticket)
   local item = read_item(ticket)
   if item.progress.state ~= 'waiting' then
     return 'taken'
   end
-  local work = OpenWork.state(item.job_id, item.work_id)
-  if not work.open then
+  local record = Records.read(item.job_id, item.work_id)
+  if not record then
+    -- Other keys have given it another id.
+    return 'changed'
+  elseif not Records.is_open(record) then
     return 'settled'
-  elseif Pauses.is_paused(item.job_id) then
+  end
+  local running = Records.running(item.job_id, item.work_id)[1]
+  if Pauses.is_paused(item.job_id) then
     return 'paused'
-  elseif work.running then
-    return 'busy', title_of(work.running.run)
-  elseif work.superseded and not item.options.chosen then
-    return 'overtaken', title_of(work.superseded.run)
-  elseif work.open.partlyDoneBy then
-    return 'partly-done', work.open.partlyDoneBy
-  elseif work.open.failedAt ~= item.failed_at then
+  elseif running then
+    return 'busy', title_of(running)
+  elseif record.supersededBy and not item.options.chosen then
+    return 'overtaken', Records.title_of(item.job_id, record.supersededBy)
+  elseif record.decidedAt ~= item.failed_at then
     return 'failed-again'
   elseif item.revision > 0 and tonumber(hmget(space .. 'job:' .. item.job_id, 'revision') or 0) ~= item.revision then
     return 'changed'
   end
-  for job, id in pairs(item.follower_days) do
-    local of_follower = OpenWork.state(job, id)
-    if of_follower.done then
-      return 'repeats', job .. '#' .. of_follower.done.number
-    elseif of_follower.running then
-      return 'busy', title_of(of_follower.running.run)
-    end
-  end
-  local other = not may_overlap(item) and run_in_the_way(item)
+  local other = not may_overlap(item) and run_in_the_way(item) or manual_run_for(record)
   if other then
     return 'busy', other
   end

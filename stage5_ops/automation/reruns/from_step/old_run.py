@@ -133,7 +133,7 @@ class OldRun:
             parts = list(artifact_parts(files))
             for part in (parts[0], parts[-1]):
                 self._artifacts.objects.size(files.object_name(task.attempt, part))
-        except (MissingObject, DamagedObject):
+        except MissingObject, DamagedObject:
             return False
         return files.uploads[task.attempt].state == "complete"
 

@@ -2,13 +2,11 @@
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import cached_property
 
 from common.domain.errors import InvalidWorkflow, NeedsAdmin
 from common.domain.status import Status
 from common.domain.tracing import caller
 from common.features.schedules.runs import SCHEDULED_AT
-from common.features.stage5.jobs.repeat import Repeat
 from common.features.stage5.teams.names import Names
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.operations import tasks_to_retry
@@ -27,11 +25,9 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import filled_in, find
-from stage5_ops.automation.jobs.repeats import NewRun, Repeats
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.reruns.from_step.old_run import OldRun, OldStep, name_of_run
-from stage5_ops.base.runs import RunRef
 
 
 class Rerun:
@@ -78,27 +74,6 @@ class Rerun:
         """Whether an operator's waiver makes the run untrusted, as their edit of the job would."""
         if self.loses_trust:
             self.revision = replace(self.revision, trusted=False)
-
-    @cached_property
-    def repeats(self) -> list[Repeat]:
-        """The work that the new run does a second time."""
-        assert self.workflow.job_run  # noqa: S101 - it was built from a job
-        run = NewRun(
-            self.revision.job_id,
-            self.workflow.job_run.params,
-            self.request.time,
-            followers=None if self.request.followers else (),
-            steps={name: self._written[name] for name in self.runs},
-            timezone=self.request.timezone,
-            continues=self.old.name,
-        )
-        check = Repeats(self._store, self._lookup)
-        (found,) = check.of_new_runs([run])
-        if any(repeat["place"] == "job" for repeat in found):
-            return found
-        # Like a retry, it has the old run's values, which a later sync or deployment has replaced.
-        of_retry = check.of_retries([RunRef("workflow", self.old.stored.workflow_id)], followers=False).values()
-        return [repeat for repeats in of_retry for repeat in repeats if repeat["place"] == "job"] + found
 
     def before(self, steps: Collection[str]) -> set[str]:
         """Return the steps that these need, directly or through others."""

@@ -40,7 +40,6 @@ def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: st
         untrusted=old.stored.untrusted_params.split(),
         project=old.stored.project,
         reuse=partial(_with_reused_steps, rerun),
-        repeats=rerun.repeats,
     )
     request = replace(rerun.request, run_id=run_id, started_by=by, digest=digest)
     started = JobStarter(store).start_again(rerun.revision, request, cause)

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 
 from common.domain.status import Status
+from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.steps import step_name
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import from_seconds
 from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.jobs.inputs import listed
-from stage5_ops.automation.jobs.repeats import has_success
 from stage5_ops.automation.reruns.from_step.documents import RerunPlan
 from stage5_ops.automation.reruns.from_step.plan import Rerun
 
@@ -42,7 +42,15 @@ def _partly_done(store: TaskStore, rerun: Rerun) -> list[str]:
     tasks = store.members(rerun.old.stored)
     undone = {step_name(task.name) for task in tasks if task.status is not Status.SUCCESS}
     again = undone.intersection(rerun.runs)
-    return sorted({step for task in tasks if (step := step_name(task.name)) in again and has_success(store, task)})
+    return sorted({step for task in tasks if (step := step_name(task.name)) in again and _has_success(store, task)})
+
+
+def _has_success(store: TaskStore, task: WorkflowTaskState) -> bool:
+    """Return whether a task has succeeded, or one in its child run. Alarms and clean-ups don't count."""
+    if task.status is Status.SUCCESS:
+        return task.when == "success"
+    child = store.workflows([task.child])[0] if task.child else None
+    return child is not None and any(_has_success(store, inner) for inner in store.members(child))
 
 
 def _warnings(rerun: Rerun) -> Iterator[str]:

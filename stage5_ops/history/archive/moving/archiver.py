@@ -43,7 +43,7 @@ class Archiver(Service):
 
     name = "archiver"
 
-    def __init__(self, mover: "Mover", clock: Clock) -> None:
+    def __init__(self, mover: Mover, clock: Clock) -> None:
         self._mover, self._clock = mover, clock
         self.refused: Callable[[], object] = lambda: None
         """Called if the archive turns out not to be the store's, so that the process can stop."""

@@ -19,7 +19,7 @@ BATCH = 200
 class Link:
     """Thread-safe; raises Unavailable."""
 
-    def __init__(self, store: TaskStore, archive: "Archive", by: str) -> None:
+    def __init__(self, store: TaskStore, archive: Archive, by: str) -> None:
         self.store, self.archive, self._by = store, archive, by
         self.progress = ProgressStore(store.redis, store.keys)
         self.archive_id = ""

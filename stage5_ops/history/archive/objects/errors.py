@@ -16,7 +16,7 @@ class MissingObject(Unready):
     """The object store answers, but doesn't have this object."""
 
     @classmethod
-    def named(cls, name: str, place: str) -> "MissingObject":
+    def named(cls, name: str, place: str) -> MissingObject:
         return cls(f"the archive has no file {name} in {place}; check DTS_ARCHIVE_FILES, or restore it from a backup")
 
 
@@ -32,6 +32,6 @@ class UnlistedObject(Unready):
     """The object store has an object, but leaves it out of its lists."""
 
     @classmethod
-    def at(cls, place: str) -> "UnlistedObject":
+    def at(cls, place: str) -> UnlistedObject:
         advice = BUCKET_IN_ENDPOINT if place.startswith("s3://") else LINK_IN_FOLDER
         return cls(f"{place} stores files but does not list them, so backups and deletion fail. {advice}")

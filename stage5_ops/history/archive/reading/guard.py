@@ -4,12 +4,9 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import TypeVar
 
 from common.domain.errors import Unanswered, Unready
 from common.domain.tracing import as_caller
-
-T = TypeVar("T")
 
 SLOTS = 8
 """How many calls may run at once."""
@@ -27,7 +24,7 @@ class Guard:
         self._server = server
         self._slots, self._slow = threading.BoundedSemaphore(SLOTS), False
 
-    def call(self, read: Callable[[], T]) -> T:
+    def call[T](self, read: Callable[[], T]) -> T:
         """Return the value of a function that changes nothing. Raises its errors, and Unready if it is too slow."""
         read = as_caller(read)
         until = time.monotonic() + (IN_TROUBLE if self._slow else WITHIN)
@@ -47,7 +44,7 @@ class Guard:
         self._slow = True
         raise Unready(f"{self._server} does not answer in time; check its load, and try again later")
 
-    def _run(self, read: Callable[[], T], future: Future[T]) -> None:
+    def _run[T](self, read: Callable[[], T], future: Future[T]) -> None:
         begun = time.monotonic()
         try:
             value = read()

@@ -1,7 +1,7 @@
 """ArchiveSource: what readers ask the archive, and whether they have to."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from common.domain.errors import Unavailable, Unready
 from common.features.stage5.teams.stored_run import StoredRun
@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from stage5_ops.history.archive.opening import Archive
     from stage5_ops.history.archive.sql.database import ArchiveDatabase
 
-T = TypeVar("T")
 
 NO_SETTINGS = (
     "older tasks and the output of ended ones are in the archive, and this command does not have its settings. Use the "
@@ -32,7 +31,7 @@ class ArchiveUnavailable(Unready):
 class ArchiveSource:
     """Thread-safe. Raises ArchiveUnavailable, also if this process has no archive; `border` raises Unavailable."""
 
-    def __init__(self, store: TaskStore, archive: "Archive | None") -> None:
+    def __init__(self, store: TaskStore, archive: Archive | None) -> None:
         self.archive, self._progress = archive, ProgressStore(store.redis, store.keys)
         self._database, self._objects = Guard("the archive's database"), Guard("the archive's object store")
         self.missed = False
@@ -45,7 +44,7 @@ class ArchiveSource:
         """
         return self._progress.border()
 
-    def ask(self, read: Callable[["ArchiveDatabase"], T]) -> T:
+    def ask[T](self, read: Callable[[ArchiveDatabase], T]) -> T:
         """Return what a function reads from the database."""
         return self._guarded(self._database, lambda archive: read(archive.tables))
 
@@ -67,14 +66,14 @@ class ArchiveSource:
             return read_output(self._archive().objects, packed, start, end)
         return self._guarded(self._objects, lambda archive: read_output(archive.objects, packed, start, end))
 
-    def _guarded(self, guard: Guard, read: Callable[["Archive"], T]) -> T:
+    def _guarded[T](self, guard: Guard, read: Callable[[Archive], T]) -> T:
         archive = self._archive()
         try:
             return guard.call(lambda: read(archive))
         except Unavailable as error:
             raise ArchiveUnavailable(str(error)) from error
 
-    def _archive(self) -> "Archive":
+    def _archive(self) -> Archive:
         if self.archive is None:
             self.missed = True
             raise ArchiveUnavailable(NO_SETTINGS)

@@ -118,7 +118,7 @@ class WorkflowReads:
         return {key: row.stored for key, row in rows.items()}
 
 
-def _archived_states(database: "ArchiveDatabase", run_ids: Sequence[str]) -> dict[str, RunState]:
+def _archived_states(database: ArchiveDatabase, run_ids: Sequence[str]) -> dict[str, RunState]:
     tasks = database.newest(run_ids, with_outputs=False)
     states = {run_id: decode_run_state(row.fields) for run_id, row in tasks.items()}
     workflows = database.workflows([run_id for run_id in run_ids if run_id not in tasks])

@@ -157,7 +157,7 @@ def _cause(error: Exception) -> str:
 def _parsed(text: str) -> sa.URL:
     try:
         url = sa.make_url(text)
-    except (sa.exc.ArgumentError, ValueError):
+    except sa.exc.ArgumentError, ValueError:
         hosts = f". Name several hosts like {_SEVERAL_HOSTS}"
         raise BadSetting(f"DTS_ARCHIVE_URL is not a valid URL; {_FORMS}{hosts if ',' in text else ''}") from None
     if url.drivername == "sqlite" and url.database and url.database != ":memory:" and not (url.host or url.query):

@@ -148,7 +148,7 @@ class Retention:
         objects.delete(orphans)
         return len(orphans)
 
-    def _candidates(self, connection: sa.Connection, rule: "_Rule") -> list[Any]:
+    def _candidates(self, connection: sa.Connection, rule: _Rule) -> list[Any]:
         """Return the next tasks that were created long enough ago. Tasks that stay are read once in each pass."""
         if not self._owners:
             self._owners = [*connection.scalars(sa.select(jobs.c.job)), None]

@@ -102,7 +102,7 @@ def tags_of(task: ArchivedTask) -> set[str]:
     try:
         tags = dict(json.loads(task.stored.tags_json or "{}"))
         return bundle | {tag_text(name, value) for name, value in tags.items()}
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         return bundle
 
 

@@ -95,5 +95,5 @@ def unarchived_tasks(redis: Redis, keys: Keys) -> Mapping[str, float]:
 def _stored_bytes(fields: Any) -> int:
     try:
         return min(map(int, fields))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return 0

@@ -38,7 +38,7 @@ def bound_id(redis: Redis, keys: Keys) -> str:
         return str(redis.get(keys.archive_id) or "")
 
 
-def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
+def check_binding(redis: Redis, keys: Keys, archive: Archive | None) -> None:
     """Raise BadSetting if the store has another archive, or a new one would share its files.
 
     Does nothing if a server is unavailable.
@@ -56,7 +56,7 @@ def check_binding(redis: Redis, keys: Keys, archive: "Archive | None") -> None:
         _require_same(wanted, archive.tables.identify()[0])
 
 
-def bind(redis: Redis, keys: Keys, archive: "Archive") -> str:
+def bind(redis: Redis, keys: Keys, archive: Archive) -> str:
     """Make this the store's archive, unless it has one, and return its id. From then on, ended tasks are queued.
 
     Raises BadSetting if the store has another, and Unavailable.
@@ -68,13 +68,13 @@ def bind(redis: Redis, keys: Keys, archive: "Archive") -> str:
     return archive_id
 
 
-def rebind(redis: Redis, keys: Keys, copy: "Archive") -> None:
+def rebind(redis: Redis, keys: Keys, copy: Archive) -> None:
     """Replace the store's archive by a complete copy of it. Raises Unavailable."""
     with redis_errors():
         redis.set(keys.archive_id, copy.tables.archive_id())
 
 
-def check_whole(redis: Redis, keys: Keys, archive: "Archive") -> None:
+def check_whole(redis: Redis, keys: Keys, archive: Archive) -> None:
     """Raise BadSetting if a move into this archive has not finished. Raises Unavailable.
 
     If the move has finished, its mark is removed, so that no later move can overwrite the archive.
@@ -114,7 +114,7 @@ def let_needed_logs_leave(store: TaskStore) -> bool:
         return False
     try:
         store.require([ARCHIVED_INPUT], Rejected)
-    except (Rejected, Unavailable):
+    except Rejected, Unavailable:
         return False
     return True
 
@@ -149,7 +149,7 @@ def managers_with_archive(redis: Redis, keys: Keys) -> list[str]:
     )
 
 
-def _refuse_foreign_files(archive: "Archive") -> None:
+def _refuse_foreign_files(archive: Archive) -> None:
     """An archive deletes the files that its database does not name, so a new database needs an unused location."""
     database, location = archive.tables.connections.path, archive.objects.place
     # The files beside a lost SQLite database, as in a data directory, are this system's own.

@@ -25,6 +25,6 @@ def job_keeps(store: TaskStore) -> Keeps:
 def _keep(summary: str) -> float | None:
     try:
         fields = dict(json.loads(summary))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return math.inf
     return fields.get("keep") if fields else math.inf

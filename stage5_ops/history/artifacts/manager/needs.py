@@ -42,7 +42,7 @@ class NeededDownloads:
             if task and upload:
                 listed = _for_agents(self._files.file_list(task, request.need_attempt))
                 return protocol.NeededListAnswer(**dict(listed), state=upload.state, stored=upload.stored, wait=wait)
-        except (MissingObject, DamagedObject):
+        except MissingObject, DamagedObject:
             pass
         return protocol.NeededListAnswer(state="missing", stored=0, wait=wait)
 
@@ -51,7 +51,7 @@ class NeededDownloads:
         task, end = self._needed(agent, request), request.offset + protocol.PIECE
         try:
             data = self._files.read(task, request.need_attempt, request.offset, end) if task else b""
-        except (MissingObject, DamagedObject):
+        except MissingObject, DamagedObject:
             data = b""
         return protocol.NeededPieceAnswer(data_base64=b64encode(data).decode())
 

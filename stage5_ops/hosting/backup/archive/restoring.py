@@ -102,7 +102,7 @@ def _with_excerpt(output: ArchivedOutput, encoding: str, objects: ObjectStore) -
     read = partial(read_output, objects, StoredOutput(output.size, output.key, output.data))
     try:
         return replace(output, excerpt=excerpt_of(output.size, lambda at, size: read(at, at + size), encoding).text)
-    except (MissingObject, DamagedObject):
+    except MissingObject, DamagedObject:
         # It was so in the original. Reading this output says what is wrong.
         return output
 

@@ -46,7 +46,7 @@ class Record(NamedTuple):
         return json.dumps(self, separators=(",", ":")).encode() + b"\n"
 
     @classmethod
-    def parse(cls, line: bytes) -> "Record":
+    def parse(cls, line: bytes) -> Record:
         """Read a line of the backup."""
         return cls(*json.loads(line))
 

@@ -12,7 +12,7 @@ def product_and_version(redis: Redis) -> tuple[str, str] | None:
     try:
         with redis_errors():
             info = redis.info("server")
-    except (Unavailable, ResponseError):
+    except Unavailable, ResponseError:
         return None
     if "valkey_version" in info:
         return "Valkey", str(info["valkey_version"])

@@ -53,7 +53,7 @@ def token(expires: float, url: str | None, as_json: bool, **where: Any) -> None:
         try:
             known = [*api.http.urls.split(","), *_own_urls(where["data"]), created["url"] or ""]
             answered, offer = _first_offer([url] if url else known, created["token"])
-        except (DtsError, Refused):
+        except DtsError, Refused:
             api.revoke_join_token(created["tokenId"])
             raise
     # A name that all servers share may lead to one that is down, or to a proxy.
@@ -78,7 +78,7 @@ def _own_urls(data: Path | None) -> Iterator[str]:
         yield f"https://{Address.parse(listen).local}"
 
 
-def _first_offer(urls: Sequence[str], text: str) -> tuple[str, "Offer"]:
+def _first_offer(urls: Sequence[str], text: str) -> tuple[str, Offer]:
     """Try the token without using it up. Returns the first address that answers, and its offer."""
     from stage5_ops.agents.enrollment.token_format import JoinToken
     from stage5_ops.hosting.server.joining.applicant import ask
@@ -138,7 +138,7 @@ def join(url: str, token: str, data: Path | None, env_file: Path | None, as_json
         click.echo(command)
 
 
-def run_join(applicant: "Applicant", url: str, token: str) -> "JoinRecord":
+def run_join(applicant: Applicant, url: str, token: str) -> JoinRecord:
     """Join, and print what the admin should know."""
     from stage5_ops.base.agent_api import errors
 

@@ -29,7 +29,7 @@ class JoinRecord:
             return cls(**{name: stored[name] for name in cls.__slots__})
         except FileNotFoundError:
             return None
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             raise BadSetting(f"{path} is damaged. Delete it, and repeat this command") from None
 
     def write(self, directory: DataDirectory) -> None:

@@ -44,7 +44,7 @@ def read_identity(data: Path) -> LocalIdentity | None:
         return None
     except OSError as error:
         raise BadSetting(f"can't read {path}: {error.strerror}. Run this as root, or as the server's user") from error
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         pass
     raise BadSetting(f"{path} is damaged. Delete it, and start the server again")
 

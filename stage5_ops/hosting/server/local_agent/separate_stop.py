@@ -88,6 +88,6 @@ def _is_running_fence(pid: str) -> bool:
     """Return whether this is the main process of an agent, and has not ended."""
     try:
         name, state = Path(f"/proc/{int(pid)}/stat").read_bytes().split()[1:3]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return name == b"(%s)" % FENCE_PROCESS_NAME and state != b"Z"

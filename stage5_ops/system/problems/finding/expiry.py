@@ -35,10 +35,10 @@ def certificates(survey: Survey) -> Iterator[Problem]:
         setting = f"DTS_{name.upper()}"
         try:
             periods = _periods(path.read_bytes())
-        except (FileNotFoundError, PermissionError):
+        except FileNotFoundError, PermissionError:
             # Perhaps only the process that uses it has it.
             continue
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # It is being replaced.
             yield from survey.earlier(ProblemKind.CERTIFICATE_EXPIRES, setting)
             continue

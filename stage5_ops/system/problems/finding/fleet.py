@@ -72,7 +72,7 @@ class Fleet:
     cut_off: Sequence[str] = ()
     """The joined agents that have no lease, because the API is down."""
 
-    def serving(self, project: str, machines: Mapping[str, Ownership]) -> "Fleet":
+    def serving(self, project: str, machines: Mapping[str, Ownership]) -> Fleet:
         """Return the agents that a project owns or has borrowed."""
         usual = Ownership()
         agents = {name: agent for name, agent in self.agents.items() if machines.get(name, usual).serves(project)}

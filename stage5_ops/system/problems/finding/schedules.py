@@ -165,7 +165,7 @@ class ScheduleCheck:
             return None
         try:
             run = scheduled_run(self._store, stored.schedule, stored.due, stored.due.state.waiting[0])
-        except (Rejected, ValueError, IndexError):
+        except Rejected, ValueError, IndexError:
             return None
         step = run.tasks.get(no_agent.values[0]) if isinstance(run, Workflow) else None
         if not step:

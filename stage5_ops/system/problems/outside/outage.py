@@ -66,7 +66,7 @@ class OutageFile:
         """Return the stored outage. Creates the file if it is missing or damaged."""
         try:
             return self._codec.validate_json(self._path.read_bytes())
-        except (OSError, ValueError):
+        except OSError, ValueError:
             self.save(None)
             return None
 

@@ -82,7 +82,8 @@ def test_a_signal_from_elsewhere_fails_the_attempt_whatever_the_function_does(ca
     attempt = call(app("term()", f"print('caught'); {ending}"), retry_on=["OSError"])
     result = attempt.result()
     assert (result.reason, result.error, result.retryable) == (Reason.SIGNAL, exit_result(-15).error, True)
-    assert attempt.log.startswith("caught\n")
+    # Python warns of a `return` in `finally` first.
+    assert "caught" in attempt.log.splitlines()
 
 
 def test_the_fence_does_not_wait_for_a_clean_up(call: Start) -> None:

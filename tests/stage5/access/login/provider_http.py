@@ -26,7 +26,7 @@ class OAuthError(Exception):
 class Listener:
     """Serves a provider on one port, which stays reserved while the provider is down."""
 
-    def __init__(self, provider: "Provider") -> None:
+    def __init__(self, provider: Provider) -> None:
         self.provider = provider
         self.answering = threading.Event()
         self._reserved = socket.socket()
@@ -82,7 +82,7 @@ class _Handler(BaseHTTPRequestHandler):
     def log_request(self, *_: object) -> None:
         """Log nothing."""
 
-    def _route(self, provider: "Provider", path: str, form: dict[str, str]) -> None:
+    def _route(self, provider: Provider, path: str, form: dict[str, str]) -> None:
         bearer = self.headers.get("Authorization", "").removeprefix("Bearer ")
         routes = {
             "GET /.well-known/openid-configuration": lambda: self._json(provider.discovery()),
@@ -112,13 +112,13 @@ class _Handler(BaseHTTPRequestHandler):
             raise OAuthError("invalid_request", "send the credentials in one way")
         return form | {"client_id": name, "client_secret": secret, "sent_in": "header"}
 
-    def _ask_who(self, provider: "Provider", form: dict[str, str]) -> None:
+    def _ask_who(self, provider: Provider, form: dict[str, str]) -> None:
         if provider.known:
             self._redirect(provider.authorize(form, provider.known))
         else:
             self._page(_choice(provider))
 
-    def _confirm(self, provider: "Provider", form: dict[str, str]) -> None:
+    def _confirm(self, provider: Provider, form: dict[str, str]) -> None:
         provider.confirm(form.get("user_code", ""), form.get("person"))
         self._page("<p>You can return to your terminal.</p>")
 
@@ -147,7 +147,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def _choice(provider: "Provider", user_code: str | None = None) -> str:
+def _choice(provider: Provider, user_code: str | None = None) -> str:
     """Return a form with one button for each person, whose id is the name, and one with the id `decline`."""
     code = "" if user_code is None else f'<label>Code <input name="user_code" value="{escape(user_code)}"></label>'
     names = map(escape, provider.people)

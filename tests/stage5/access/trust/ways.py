@@ -13,9 +13,13 @@ from dts_client.status import Submitted
 from stage5_ops.automation.jobs.flows.resolver import StepResolver
 from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.jobs.flows.store import StepStore
+from stage5_ops.automation.open_work.keys import work_key
+from stage5_ops.automation.open_work.rules.pieces import scheduled_piece
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.system.submissions.operations import Sender
 from tests.stage5.access.trust.ways_site import ADMIN, STRANGER, Refused, Site
+from tests.stage5.automation.jobs.random_runs.clock import DAY
 from tests.stage5.automation.webhooks.conftest import SECRET, github
 
 Enter = Callable[[str], object]
@@ -302,7 +306,18 @@ def repair(work: Work) -> Enter:
 
 
 def left_out_time(work: Work) -> Enter:
-    return _left_out(work, schedule_time(work))
+    site, make_due = work.site, schedule_time(work)
+
+    def owe(who: str) -> None:
+        make_due(who)
+        # That has turned the schedule back by a day, so its records must follow.
+        rule = Updates(site.store).rule(work.name)
+        (schedule,) = rule.schedules
+        piece = scheduled_piece(rule, schedule, schedule.timetable.timing.next(int(site.store.now())) - DAY)
+        site.redis.hset(work_key(site.keys, work.name), "marks", json.dumps({piece.series: piece.document()}))
+        Updates(site.store).update(work.name)
+
+    return _left_out(work, owe)
 
 
 def left_out_after(work: Work) -> Enter:
@@ -321,7 +336,7 @@ def _left_out(work: Work, make_due: Enter) -> Enter:
 
 def _repair(work: Work) -> Enter:
     def start(who: str) -> None:
-        plan = work.site.do(who, "POST", "repairs/plan", jobs=[work.name])
+        plan = work.site.do(who, "POST", "repairs/plan", jobs=[work.name], choose=["missed"])
         if plan["leftOut"]:
             raise Refused(plan["leftOut"][0]["reason"]["text"])
         work.post("repairs", work=[planned["key"] for planned in plan["runs"]])(who)

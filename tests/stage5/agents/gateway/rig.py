@@ -30,7 +30,7 @@ class Rig:
         self.endpoints, self.identities = Endpoints(self.service, 30), Identities(redis, self.store.keys)
         redis.sadd(self.store.keys.used_features, JOINED_AGENTS)
 
-    def agent(self, name: str, *, leased: bool = True) -> "Agent":
+    def agent(self, name: str, *, leased: bool = True) -> Agent:
         agent = Agent(self, name)
         self.identities.enroll_local(name, {"role": "db"}, credential_hash(agent.credential))
         if leased:

@@ -63,6 +63,7 @@ JOB: list[Warned | Counts] = [
     Counts("oneAtATime", "the runs of any job can overlap"),
     Counts("repair", "it decides which failures stay open, for any job"),
     Counts("once", "it refuses repeats, however the job is started"),
+    Counts("formerly", "it keeps the old id from being used, also on a server that never had it"),
     Counts("anyInput", "it is a permission, which any workflow or follower can come to need"),
     Refused("keep", {"keep": "6m"}, "at least one hour", {"keep": "26w"}),
 ]

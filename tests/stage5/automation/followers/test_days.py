@@ -26,15 +26,16 @@ NIGHT = "2026-03-09T17:40:00.000Z"
 
 def follow(office: Nesting, end: str) -> tuple[str, list[str]]:
     """Let a run of `load` end at this time. Returns the day and the warnings of the run of `mail`."""
-    office.finish(office.start("load", day="2026-03-09"))
+    status, answer = office.call("ann", "POST", "jobs/load/runs", {"params": {"day": "2026-03-09"}})
+    if status == 409:
+        office.do("ann", "POST", "open-work/again", jobId="load", workId=answer["workId"])
+    office.finish(answer.get("taskId") or office.start("load", day="2026-03-09"))
     for member, note in office.store.redis.hgetall("after:ends").items():
         office.store.redis.hset("after:ends", member, json.dumps(json.loads(note) | {"at": end}))
     office.settle()
     run = office.get("jobs/mail/runs")["runs"][0]
     shown = office.get(f"tasks/{run['taskId']}") if run.get("taskId") else run
-    return run["params"]["day"], [
-        warning["message"] for warning in shown.get("warnings", ()) if warning["kind"] != "repeats"
-    ]
+    return run["params"]["day"], [warning["message"] for warning in shown.get("warnings", ())]
 
 
 @pytest.mark.parametrize("work", [{}, {"task": None, "workflow": {"tasks": {"send": PLAIN}}}], ids=["task", "workflow"])

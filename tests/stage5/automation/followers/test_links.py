@@ -82,25 +82,18 @@ def test_a_paused_follower_says_so_and_resume_offers_its_days(office: Nesting) -
         assert expected in plan
 
 
-def test_the_console_asks_before_a_follower_repeats_its_day_and_can_leave_it_out(office: Nesting) -> None:
+def test_the_console_can_leave_out_a_follower(office: Nesting) -> None:
     day = {"day": {"type": "date", "default": "today"}}
     office.put("ann", "jobs/pay", task=PLAIN, params=day, schedule={"cron": "0 0 29 2 *"})
     office.put("ann", "jobs/slip", task=PLAIN, params=day, after={"job": "pay", "params": {"day": {"from": "day"}}})
-    office.finish(office.start("slip", day="2026-01-01"))
     browser = office.browser("ann")
     form = {"revision": "1", "param-day": "2026-01-01"}
-
-    question = browser.post("/jobs/pay/run", **form).text
-    assert "the follower slip repeats the work of slip#1" in question
-    assert 'name="followers" value="no"' in question
-    runner = runner_service(office.backend.service, "sales", ["pay"])
-    assert runner.work_of_values("pay", {"day": "2026-01-01"})["repeats"] == []
 
     assert browser.post("/jobs/pay/run", followers="no", **form).status == 303
     (run,) = office.runs_of("pay")
     office.finish(run)
     assert "The run was started or retried without its followers" in text(office, f"/tasks/{run}")
-    assert len(office.runs_of("slip")) == 1
+    assert office.runs_of("slip") == []
 
 
 def test_the_console_retries_a_run_without_its_followers(office: Nesting) -> None:

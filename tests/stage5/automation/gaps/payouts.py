@@ -8,12 +8,12 @@ from common.domain.result import exit_result
 from common.features.schedules.schedule import Schedule
 from common.text.timestamps import from_seconds
 from stage2_zk.scheduler.scans.schedules import ScheduleScan
-from stage5_ops.automation.gaps.restore import mark_unknown_days
-from stage5_ops.automation.gaps.services import LeftOutScan
 from stage5_ops.automation.open_work.days.model import Day
 from stage5_ops.automation.open_work.days.operations import StoreDays
 from stage5_ops.automation.open_work.model import OpenWork
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.open_work.restore import mark_unknown_days
+from stage5_ops.automation.open_work.services import OwedWorkScan
 from stage5_ops.automation.repairs.documents import RepairPlan
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
@@ -29,7 +29,7 @@ class Payouts(Cluster):
     def __init__(self, redis: Redis) -> None:
         super().__init__(redis)
         self.clock.advance(12 * HOUR)
-        self.manager = LeftOutScan(self.store)
+        self.manager = OwedWorkScan(self.store)
         self.paid: list[str] = []
 
     def define(self, **fields: Any) -> None:

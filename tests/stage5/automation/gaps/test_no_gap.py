@@ -1,6 +1,5 @@
 """Every day that a schedule passes is done, running, closed or listed."""
 
-import json
 from typing import Any
 
 import pytest
@@ -24,8 +23,6 @@ def test_the_night_of_a_paused_region_is_listed_and_runs_only_if_chosen(payouts:
     assert payouts.cell("03-02")["state"] == "not-due"
     assert payouts.listed() == ["us 03-01 schedule-paused"]
     assert payouts.open_work(all_reasons=False) == payouts.plan()["runs"] == payouts.plan("missed")["runs"] == []
-    stored = [json.loads(text) for name, text in payouts.redis.hgetall("work:pay").items() if "undone:" in str(name)]
-    assert [record["reason"] for record in stored] == ["missed"]
 
     payouts.service.resume_schedule("us", ANN)
     payouts.start_repair("schedule-paused")
@@ -37,15 +34,13 @@ def test_the_night_of_a_paused_region_is_listed_and_runs_only_if_chosen(payouts:
 def test_the_task_manager_rests_until_a_paused_schedule_passes_its_next_time(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.night()
-    assert not payouts.redis.exists("works:gaps", "works:paused")
     payouts.service.pause_schedule("eu", ANN)
     payouts.clock.advance(11 * HOUR - 60)
     assert payouts.listed() == []
-    assert from_seconds((payouts.redis.zscore("works:paused", "eu") or 0) / 1000) == "2027-03-02T23:00:00.000Z"
+    assert from_seconds((payouts.redis.zscore("works:due", "pay") or 0) / 1000) == "2027-03-02T23:00:00.000Z"
 
     payouts.clock.advance(120)
     assert payouts.listed() == ["eu 03-02 schedule-paused"]
-    assert not payouts.redis.exists("works:gaps")
 
 
 def test_a_pause_that_ends_during_an_outage_leaves_each_day_its_own_reason(payouts: Payouts) -> None:
@@ -83,13 +78,14 @@ def test_a_new_time_zone_of_the_job_can_lose_a_day_of_a_separate_schedule(payout
     assert payouts.listed() == ["us 03-01 schedule-changed"]
 
 
-def test_a_repair_says_what_to_do_if_the_time_of_a_lost_day_has_done_another_day(payouts: Payouts) -> None:
+def test_a_lost_day_is_repaired_although_its_time_has_done_another_day(payouts: Payouts) -> None:
     payouts.schedule("eu", "0 2 * * *", {"day": "yesterday"})
     payouts.night()
     payouts.schedule("eu", "0 2 * * *")
     assert payouts.listed() == ["eu 03-02 schedule-changed"]
-    (left_out,) = payouts.plan("schedule-changed")["leftOut"]
-    assert "run the job with these parameters" in left_out["reason"]["text"]
+    payouts.start_repair("schedule-changed")
+    payouts.let_repairs_work()
+    assert (payouts.paid, payouts.listed()) == (["eu 03-01", "eu 03-02"], [])
 
 
 @pytest.mark.parametrize(
@@ -137,26 +133,14 @@ def test_a_waiting_time_that_a_change_moves_to_another_day_leaves_its_own_day_li
     assert (payouts.paid, payouts.listed()) == (["eu 03-01", "eu 03-03"], ["eu 03-02 schedule-changed"])
 
 
-def test_a_day_does_not_turn_green_when_its_paused_work_is_dropped(payouts: Payouts) -> None:
+def test_a_paused_day_is_still_open_after_years(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.schedule("us", paused=True)
     payouts.night()
     payouts.service.pause_schedule("eu", ANN)
     payouts.clock.advance(600 * DAY)
     payouts.open_work()
-    assert (payouts.cell("03-01")["state"], payouts.cell("03-01")["reason"]) == ("no-record", "dropped")
-
-
-def test_an_upgrade_lists_the_days_since_a_schedule_was_paused(payouts: Payouts) -> None:
-    payouts.schedule("us")
-    payouts.night()
-    payouts.service.pause_schedule("us", ANN)
-    payouts.night()
-    payouts.redis.hdel("schedule:us", "account", "accountBasis")
-    payouts.redis.delete("works:paused")
-    assert payouts.listed() == ["us 03-02 schedule-paused"]
-    payouts.night()
-    assert payouts.listed() == ["us 03-02 schedule-paused", "us 03-03 schedule-paused"]
+    assert (payouts.cell("03-01")["state"], payouts.cell("03-01")["reason"]) == ("open", "schedule-paused")
 
 
 @pytest.mark.parametrize("paused", ["schedule", "job"])
@@ -165,6 +149,7 @@ def test_a_long_pause_pushes_out_no_real_failure(payouts: Payouts, paused: str) 
     payouts.schedule("us", "0 */6 * * *")
     payouts.pass_hours(12)
     payouts.pay(exit_code=1)
+    payouts.manager.step()
     pauses = StorePauses.on(payouts.service)
     if paused == "job":
         pauses.pause_jobs(["pay"], "retired", ANN)

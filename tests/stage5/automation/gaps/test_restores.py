@@ -13,24 +13,13 @@ from tests.stage5.automation.jobs.random_runs.cluster import SERVER
 
 pytestmark = pytest.mark.long
 
-ONCE = ["day", "region"]
+
+@pytest.fixture(params=[None, ["day", "region"]], ids=["default", "once"], autouse=True)
+def job(payouts: Payouts, request: pytest.FixtureRequest) -> None:
+    payouts.define(once=request.param)
 
 
-def test_an_open_day_stays_open_and_may_have_been_done_since(payouts: Payouts) -> None:
-    payouts.schedule("eu")
-    payouts.night(exit_code=1)
-    assert "maybeDone" not in payouts.cell("03-01")
-    payouts.restore()
-    payouts.night(exit_code=1)
-
-    assert payouts.listed() == ["eu 03-01 failed", "eu 03-02 failed"]
-    assert [payouts.cell(day).get("maybeDone") for day in ("03-01", "03-02")] == [True, None]
-    old, new = payouts.plan()["runs"]
-    assert ("may have been done since the backup" in old["notes"][0], new["notes"]) == (True, [])
-
-
-def test_with_once_an_open_day_is_unknown_and_the_repair_in_the_backup_does_not_run_it(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_an_open_day_is_unknown_and_the_repair_in_the_backup_does_not_run_it(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.night(exit_code=1)
     payouts.start_repair()
@@ -43,20 +32,19 @@ def test_with_once_an_open_day_is_unknown_and_the_repair_in_the_backup_does_not_
     assert (payouts.listed(), payouts.paid) == ([], ["eu 03-01"])
 
 
-def test_with_once_nothing_starts_that_waited_in_the_backup(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_nothing_starts_that_waited_in_the_backup(payouts: Payouts) -> None:
     payouts.schedule("eu", overlap="queue")
     payouts.pass_hours(24)
     payouts.pass_hours(24)
     payouts.restore(hours_later=24)
+    payouts.pass_hours(1)
     payouts.night()
 
     assert payouts.paid == ["eu 03-04"]
     assert payouts.listed() == ["eu 03-01 unknown", "eu 03-02 unknown", "eu 03-03 unknown"]
 
 
-def test_with_once_a_run_that_was_at_work_goes_on_and_is_unknown_if_it_fails(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_a_run_that_was_at_work_goes_on_and_is_unknown_if_it_fails(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.pass_hours(24)
     attempt = payouts.backend.run(payouts.ready()[0], SERVER)
@@ -66,29 +54,27 @@ def test_with_once_a_run_that_was_at_work_goes_on_and_is_unknown_if_it_fails(pay
     assert payouts.listed() == ["eu 03-01 unknown"]
 
 
-def test_with_once_the_resume_cancels_a_run_for_an_unknown_day_from_the_hold(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_a_day_since_the_backup_is_refused_during_the_hold(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.hold(hours_later=24)
-    for day in ("2027-03-01", "2027-02-01"):
-        payouts.jobs.run_job("pay", {"day": day}, ANN)
+    with pytest.raises(AlreadyDone, match="after the backup"):
+        payouts.jobs.run_job("pay", {"day": "2027-03-01"}, ANN)
+    payouts.jobs.run_job("pay", {"day": "2027-02-01"}, ANN)
     payouts.resume()
     payouts.pay()
     assert (payouts.paid, payouts.listed()) == (["eu 02-01"], ["eu 03-01 unknown"])
 
 
-def test_with_once_a_failed_manual_run_from_the_backup_is_not_retried(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_a_failed_manual_run_from_the_backup_is_not_retried(payouts: Payouts) -> None:
     payouts.jobs.run_job("pay", {}, ANN)
     (task_id,) = payouts.ready()
     payouts.pay(exit_code=1)
     payouts.restore()
-    with pytest.raises(AlreadyDone, match="may have done this work after the backup"):
+    with pytest.raises(AlreadyDone, match="after the backup"):
         payouts.store.retry([task_id], ANN)
 
 
-def test_with_once_a_later_step_from_the_backup_is_unknown_until_it_is_closed(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_a_later_step_from_the_backup_is_unknown_until_it_is_closed(payouts: Payouts) -> None:
     steps = {"first": {"content": "true"}, "pay": {"job": "pay", "params": {"day": "2027-02-01"}, "needs": ["first"]}}
     payouts.put_job({"jobId": "month", "workflow": {"tasks": steps}})
     run_id = payouts.run("month")
@@ -104,8 +90,7 @@ def test_with_once_a_later_step_from_the_backup_is_unknown_until_it_is_closed(pa
     assert (payouts.ready(), payouts.task(f"{run_id}.pay").status) == ([], Status.SUCCESS)
 
 
-def test_with_once_the_days_of_pauses_in_the_backup_are_unknown(payouts: Payouts) -> None:
-    payouts.define(once=ONCE)
+def test_the_days_of_pauses_in_the_backup_are_unknown(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.schedule("us", paused=True)
     pauses = StorePauses.on(payouts.service)

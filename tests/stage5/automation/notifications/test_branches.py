@@ -62,7 +62,8 @@ def test_a_success_by_hand_ends_the_failures_of_a_separate_schedule(site: FlowSi
     site.job_with_schedules("eu", kind=kind)
     assert (site.scheduled(broken()), site.by_hand(success()), site.failing()) == (FAILED, RECOVERED, [])
     assert site.body["data"]["failures"] == 1
-    assert (site.scheduled(broken()), site.by_hand(broken()), site.by_hand(success())) == (FAILED, FAILED, RECOVERED)
+    assert (site.scheduled(broken()), site.by_hand(broken(), day="2027-01-15")) == (FAILED, FAILED)
+    assert site.by_hand(success(), day="2027-01-15") == RECOVERED
     assert (site.scheduled(broken()), site.scheduled(broken()), site.failing()) == (FAILED, [], ["eu"])
 
 

@@ -27,6 +27,9 @@ from tests.stage5.automation.notifications.test_failing_jobs import (
 
 pytestmark = pytest.mark.long
 
+DAILY = {"cron": "0 9 * * *"}
+"""Its first time is the next hour."""
+
 
 @pytest.fixture
 def site(harness: NotificationHarness) -> FlowSite:
@@ -131,12 +134,14 @@ def test_a_run_from_a_step_ends_the_failures(site: FlowSite) -> None:
 
 @both_kinds
 def test_a_job_is_not_failing_if_its_day_was_done_after_the_failure(site: FlowSite, kind: str) -> None:
-    site.job(kind=kind, params=PARAMS)
+    site.job(kind=kind, params=PARAMS, schedule=DAILY)
     site.scheduled(broken())
     first = site.last
+    (work,) = OpenWorkStore(site.store).of_jobs(["backup"])[0]["work"]
     site.by_hand(broken(), day="2027-01-15")
     site.retried(first, success())
     assert (site.failing(), site.reminded()) == ([], [])
+    OpenWorkStore(site.store).allow_again("backup", work["workId"], ANN)
     assert (site.by_hand(broken(), day="2027-01-15"), site.failing()) == (FAILED, ["backup"])
 
 
@@ -164,10 +169,11 @@ def test_a_receiver_that_waits_for_three_failures_learns_of_a_lost_day(site: Flo
 
 
 def test_a_reminder_of_work_that_a_pause_has_left_out_names_no_log(site: FlowSite) -> None:
-    site.job(params=PARAMS)
+    site.job(params=PARAMS, schedule=DAILY)
     pauses = StorePauses.on(site.service)
     pauses.pause_jobs(["backup"], "upgrade", ANN)
     site.fire()
+    assert site.reminded(60) == []
     pauses.resume_jobs(["backup"], "", ANN)
     assert site.reminded() == REMINDED
     assert message_lines(site.body)[1:] == ["still open: 2027-01-15", "next: dts retry --open"]

@@ -47,7 +47,7 @@ def test_the_run_in_progress_takes_over_its_day(chain: Nights, ok: bool, owed: l
 
 
 def test_a_day_older_than_the_records_is_listed(chain: Nights) -> None:
-    chain.redis.hset(f"{chain.keys.namespace}work:pay", "forgottenUntil", TUESDAY)
+    chain.redis.hset(f"{chain.keys.namespace}work:pay", "horizon", TUESDAY)
     end_ledger(chain)
     assert chain.ready() == []
     assert chain.undone() == [f"pay {MONDAY} unknown"]
@@ -59,3 +59,14 @@ def test_its_own_followers_are_listed_if_the_earlier_run_has_left_them_out(chain
     chain.finish("w.pay")
     end_ledger(chain)
     assert chain.undone() == [f"mail {MONDAY} not-started"]
+
+
+def test_a_follower_that_counts_its_own_day_is_not_repeated_after_an_older_day(chain: Nights) -> None:
+    chain.follower("pay", "ledger", {}, params=DAY)
+    chain.finish(chain.fire("ledger", TUESDAY))
+    chain.finish(chain.follow())
+
+    end_ledger(chain)
+
+    assert chain.ready() == []
+    assert "pay#1 has done this work" in chain.jobs.job("pay")["lastSkip"]["reason"]

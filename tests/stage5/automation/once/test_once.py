@@ -1,7 +1,7 @@
 """Of all runs with the same values in the parameters of `once`, at most one is in progress or has succeeded."""
 
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date, timedelta
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -83,10 +83,7 @@ def test_a_schedule_skips_a_done_day_and_names_its_run(nights: Nights, shape: di
     nights.fire("pay", MONDAY, how)
 
     assert nights.ready() == []
-    assert last_outcome(nights) == (
-        "skipped",
-        "pay#1 has done this work already, and the job pay does its work only once",
-    )
+    assert last_outcome(nights) == ("skipped", "pay#1 has done this work already")
     assert nights.undone() == []
 
 
@@ -203,17 +200,16 @@ def test_removing_once_keeps_open_work(nights: Nights) -> None:
     put_payout(nights, once=None)
     assert nights.undone() == [f"pay {MONDAY} failed"]
     pay(nights)
-    pay(nights)
-    assert nights.undone() == []
+    assert (nights.undone(), refusal(nights).state) == ([], "done")
 
 
 @long
-def test_after_a_rename_the_days_of_the_old_name_need_a_choice(nights: Nights) -> None:
+def test_a_renamed_date_keeps_its_done_days(nights: Nights) -> None:
     put_payout(nights)
     pay(nights)
     put_payout(nights, params={"date": DAY["day"]}, once=["date"])
 
-    with pytest.raises(AlreadyDone, match="older than the records"):
+    with pytest.raises(AlreadyDone, match="pay#1 has done"):
         nights.run("pay", date=MONDAY)
     nights.run("pay", date=TUESDAY)
 
@@ -243,18 +239,6 @@ def test_the_days_of_many_regions_are_kept_for_400_days(nights: Nights, clock: S
 
     assert refusal(nights, region="r0").state == "forgotten"
     pay(nights, TUESDAY, region="r0")
-
-
-@long
-def test_a_day_that_was_dropped_before_once_was_added_needs_a_choice(nights: Nights) -> None:
-    put_payout(nights, once=None)
-    days = [str(date(2025, 1, 1) + timedelta(number)) for number in range(402)]
-    for day in days:
-        pay(nights, day)
-    put_payout(nights)
-
-    assert [refusal(nights, day).state for day in days[:3]] == ["forgotten", "forgotten", "done"]
-    pay(nights, MONDAY)
 
 
 @pytest.mark.parametrize(

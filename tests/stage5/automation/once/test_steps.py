@@ -1,5 +1,6 @@
 """Steps that run a job with `once`: as a single task, as a child run, and as items."""
 
+import json
 from collections.abc import Iterator
 from typing import Any
 
@@ -68,7 +69,8 @@ def pay(redis: Redis, request: pytest.FixtureRequest) -> Iterator[Payouts]:
     assert [seen for seen in found.violations() if not seen.startswith("I16")] == []
 
 
-DONE = Status.SUCCESS, "already done by pay#1"
+ADVICE = ". To do it again, use `dts run pay -p NAME=VALUE --again`"
+DONE = Status.SUCCESS, "already done by pay#1" + ADVICE
 
 
 def test_later_steps_go_on_with_the_value_of_the_earlier_run(pay: Payouts) -> None:
@@ -133,9 +135,8 @@ def test_a_retry_checks_again(pay: Payouts) -> None:
     pay.paid()
     pay.retry()
     assert pay.ready() == []
-    assert pay.end("w.pay") == (Status.SUCCESS, "already done by pay#2")
-    record = pay.redis.hgetall(f"{pay.keys.namespace}work:pay")
-    assert [text for name, text in record.items() if name.startswith("done:") and '"times":1' in text]
+    assert pay.end("w.pay") == (Status.SUCCESS, "already done by pay#2" + ADVICE)
+    assert [json.loads(text)["times"] for text in pay.redis.hvals("work:pay:records")] == [1]
 
 
 def test_without_the_earlier_result_only_a_step_that_needs_it_fails(pay: Payouts) -> None:
@@ -193,16 +194,15 @@ def test_a_rollback_leaves_the_work_of_another_run_alone(pay: Payouts) -> None:
 
 
 @pytest.mark.parametrize("when", ["failure", "always"])
-def test_work_that_was_undone_is_neither_repeated_nor_green(pay: Payouts, when: str) -> None:
+def test_work_that_was_undone_is_done_again_by_a_retry(pay: Payouts, when: str) -> None:
     pay.submit(ROLLED_BACK | {"refund": ROLLED_BACK["refund"] | {"when": when}})
     pay.pay()
     pay.finish("w.check", ok=False)
     pay.finish("w.refund")
     pay.retry()
-    assert pay.ready() == []
-    status, error = pay.end("w.pay")
-    assert status is Status.FAILED
-    assert "w.refund has undone it" in error
+    pay.pay()
+    assert pay.end("w.pay") == (Status.SUCCESS, "")
+    assert pay.undone() == []
 
 
 def test_a_step_gives_its_turn_to_the_run_that_it_waits_for(pay: Payouts) -> None:
@@ -240,11 +240,11 @@ def test_a_closed_day_counts_as_done(pay: Payouts) -> None:
     pay.operations.close_work("pay", None, "paid in cash", ANN)
     pay.submit({"pay": PAY, "mail": {"needs": ["pay"]}})
     assert pay.ready() == ["w.mail"]
-    assert pay.end("w.pay") == (Status.SUCCESS, "somebody has closed this work")
+    assert pay.end("w.pay") == (Status.SUCCESS, "somebody has closed this work" + ADVICE)
 
 
 def test_a_day_older_than_the_records_fails_the_step_with_advice(pay: Payouts) -> None:
-    pay.redis.hset(f"{pay.keys.namespace}work:pay", "forgottenUntil", TUESDAY)
+    pay.redis.hset(f"{pay.keys.namespace}work:pay", "horizon", TUESDAY)
     pay.submit({"pay": PAY})
     status, error = pay.end("w.pay")
     assert status is Status.FAILED
@@ -259,7 +259,4 @@ def test_a_schedule_that_meets_a_step_has_its_day_opened_by_its_failure(pay: Pay
     pay.pay(ok=False)
     assert pay.owed() == [f"pay {MONDAY}"]
     plan = StoreRepairs.on(pay.service).plan_repair([], [])
-    if pay.has_steps:
-        assert "`dts retry w`" in plan["leftOut"][0]["reason"]["text"]
-    else:
-        assert [work["jobId"] for work in plan["runs"]] == ["pay"]
+    assert [work["jobId"] for work in plan["runs"]] == ["pay"]

@@ -1,19 +1,27 @@
 """Jobs whose schedules fire only when a test says so."""
 
+import json
 from typing import Any
+from unittest.mock import patch
 
+import pytest
+
+from common.domain.errors import AlreadyDone
 from common.features.schedules.admission import scheduled_run
 from common.features.schedules.decision import Decision, MissedRange
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.store import ScheduleChange
 from common.features.schedules.timing import format_time
+from common.features.stage5.jobs.once import obstacle_of
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.gaps.services import LeftOutScan
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.open_work.model import OpenWork, WorkState
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.open_work.rules.pieces import scheduled_piece
+from stage5_ops.automation.open_work.services import OwedWorkScan
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.automation.pauses.operations import StorePauses
-from tests.stage5.automation.jobs.flows.stepped import Flows
+from tests.stage5.automation.jobs.flows.stepped import ANN, Flows
 
 NIGHTLY = {"cron": "0 2 * * *", "timezone": "UTC", "overlap": "allow"}
 DAY = {"day": {"type": "date", "default": "today"}}
@@ -38,7 +46,20 @@ class Nights(Flows):
     def skip_to(self, name: str, time: int) -> None:
         """Let a schedule wait for this time, and owe none before it."""
         self.redis.hset(f"schedule:{name}", mapping={"last": format_time(time - 1), "next": format_time(time)})
-        self.redis.hdel(f"schedule:{name}", "account")
+
+    def record_times(self, name: str, first: int, last: int) -> None:
+        """Record the work of a schedule's times from `first` to `last`, as if the clock were just past them."""
+        (schedule,) = self.store.schedules([name])
+        assert schedule
+        job_id = schedule.schedule.job or name
+        stored = Updates(self.store).stored_rules([job_id])[0]
+        if not (stored.rule.is_dated and (times := stored.rule.schedule(name))):
+            return
+        mark = scheduled_piece(stored.rule, times, first)
+        self.redis.hset(f"work:{job_id}", "marks", json.dumps({mark.series: mark.document()}))
+        with patch.object(self.store, "now", return_value=last + 1):
+            Updates(self.store).update(job_id)
+        self.redis.hset(f"work:{job_id}", "marks", json.dumps(stored.marks))
 
     def fire(self, name: str, day: str, how: str = "", hour: int = 2) -> str:
         """Start the run of a schedule for this day."""
@@ -50,6 +71,8 @@ class Nights(Flows):
         decision = Decision(turn.time, turn.time + 60, turn.time + 60, due=[turn])
         change = ScheduleChange(name, stored.due.revisions, stored.schedule.overlap, stored.due.next, decision, run=run)
         self.store.act_on_schedules([change], "leader")
+        if not how:
+            self.record_times(name, turn.time, turn.time)
         return turn.run_of(name)
 
     def fail(self, name: str, day: str) -> str:
@@ -71,6 +94,7 @@ class Nights(Flows):
         decision = Decision(end, end + 60, end + 60, MissedRange(start, end, (end - start) // 86_400 + 1, "away"))
         change = ScheduleChange(name, stored.due.revisions, stored.schedule.overlap, stored.due.next, decision)
         self.store.act_on_schedules([change], "leader")
+        self.record_times(name, start, end)
 
     def follower(self, job_id: str, leader: str, given: dict[str, Any], **fields: Any) -> None:
         after = {"job": leader, "params": given, "when": fields.pop("when", "success")}
@@ -78,7 +102,7 @@ class Nights(Flows):
 
     def undone(self) -> list[str]:
         """Return all work that is not done, with its reason."""
-        LeftOutScan(self.store).step()
+        OwedWorkScan(self.store).step()
         rows = self.operations.open_work(all_reasons=True)["jobs"]
         return sorted(" ".join([work["jobId"], *work["days"], work["reason"]]) for row in rows for work in row["work"])
 
@@ -92,6 +116,13 @@ class Nights(Flows):
 
     def owed(self) -> list[str]:
         return [" ".join([work["jobId"], *work["days"]]) for work in self.open()]
+
+    def again(self, job_id: str, **params: Any) -> str:
+        """Insist on work that the gate refuses."""
+        with pytest.raises(AlreadyDone) as refusal:
+            self.run(job_id, **params)
+        self.operations.allow_again(job_id, obstacle_of(refusal.value).work_id, ANN)
+        return self.run(job_id, **params)
 
     def state(self, task_id: str) -> WorkState:
         return self.operations.done_by([f"task:{task_id}"])[f"task:{task_id}"]

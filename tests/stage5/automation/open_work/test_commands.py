@@ -6,9 +6,11 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import AlreadyDone
 from common.features.schedules.schedule import Schedule
 from dts_tools.cli import open_retry
 from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from tests.client.backend import ApiBackend
@@ -61,21 +63,22 @@ def test_a_closed_or_done_day_does_not_keep_the_others_open(dts: Dts, nights: Ni
     dts("job", "close", "pay", "--day", MONDAY, "--note", "by hand")
     settled = ("--day", MONDAY, "--day", "2026-06-03")
     assert dts("job", "close", "pay", *settled, "--note", "again").exit_code == ExitCode.NOT_FOUND
-    for mistyped in ("2026-06-31", "2099-06-01", "monday"):
+    for mistyped in ("2026-06-31", "20260601", "monday"):
         refused = dts("job", "close", "pay", "--day", mistyped, "--day", TUESDAY, "--note", "by hand")
         assert refused.exit_code == ExitCode.NOT_FOUND
 
     closing = dts("job", "close", "pay", *settled, "--day", TUESDAY, "--note", "by hand")
 
     assert closing.exit_code == ExitCode.OK
-    assert f"Already closed or done: {MONDAY}, 2026-06-03" in closing.stderr
+    assert f"Already closed or done: {MONDAY}\nAlready closed or done: 2026-06-03" in closing.stderr
     assert nights.owed() == []
 
 
 def test_closing_drops_no_day_note_or_value_silently(dts: Dts, nights: Nights) -> None:
-    mistyped = dts("job", "close", "pay", "--day", "2026-06-20", "--day", MONDAY, "--note", "by hand")
-    assert mistyped.exit_code == ExitCode.NOT_FOUND
-    assert "no open work for '2026-06-20', so nothing was closed" in mistyped.stderr
+    nights.nightly("pay", params=DAY, schedule=NIGHTLY | {"cron": "0 2 * * mon-fri"})
+    saturday = dts("job", "close", "pay", "--day", MONDAY, "--day", "2026-06-20", "--note", "by hand")
+    assert saturday.exit_code == ExitCode.USAGE
+    assert "no open work for '2026-06-20', and no schedule asks" in saturday.stderr
     notes = ("--day", MONDAY, "--note", "by hand", "--day", TUESDAY, "--note", "at the bank")
     assert dts("job", "close", "pay", *notes).exit_code == ExitCode.USAGE
     values = ("-p", f"day={MONDAY}", "-p", f"day={TUESDAY}")
@@ -107,10 +110,10 @@ def test_the_status_counts_jobs_beyond_its_lines(dts: Dts, nights: Nights, monke
 
 @pytest.mark.usefixtures("nights")
 def test_removing_a_job_names_its_open_work(dts: Dts) -> None:
-    assert f"its open work: pay#1 {MONDAY}, pay#2 {TUESDAY}" in dts("job", "remove", "pay").stderr
+    assert f"stay listed: pay#1 {MONDAY}, pay#2 {TUESDAY}" in dts("job", "remove", "pay").stderr
 
 
-def test_pruning_a_job_names_its_days_without_a_run(dts: Dts, backend: ApiBackend, tmp_path: Path) -> None:
+def test_a_job_with_days_without_a_run_is_not_pruned(dts: Dts, backend: ApiBackend, tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     job = {"params": DAY, "schedule": NIGHTLY, "task": {"content": "./work"}}
     file.write_text(json.dumps({"jobId": "pay", **job}))
@@ -120,10 +123,8 @@ def test_pruning_a_job_names_its_days_without_a_run(dts: Dts, backend: ApiBacken
     nights.miss("pay", MONDAY, TUESDAY)
     assert len(nights.undone()) == 2
     file.write_text(json.dumps({"jobId": "other", **job}))
-    for options in (["--dry-run"], []):
-        pruned = dts(*apply, *options)
-        assert pruned.exit_code == ExitCode.OK
-        assert f"removing pay also removes its open work: {MONDAY}, {TUESDAY}" in pruned.stderr
+    assert dts(*apply).exit_code == ExitCode.USAGE
+    assert len(nights.undone()) == 2
 
 
 def test_joining_a_repair_that_fails(dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -213,6 +214,79 @@ def test_a_cancel_that_comes_too_late_still_closes_the_day(dts: Dts, nights: Nig
     assert "Closed: pay for 2026-06-04" in dts("cancel", nights.fail("pay", "2026-06-04"), "--close", "psql").stderr
 
 
+def test_a_day_in_progress_is_closed_only_by_a_cancel(dts: Dts, nights: Nights) -> None:
+    retried = nights.run("pay", day=MONDAY)
+    nights.backend.run(retried)
+
+    refused = dts("job", "close", "pay", "--day", MONDAY, "--note", "by hand")
+    others = dts("job", "close", "pay", "--note", "by hand")
+
+    for result in (refused, others):
+        assert result.exit_code == ExitCode.USAGE
+        assert "dts cancel 'pay#4' --close NOTE" in result.stderr
+    assert nights.owed() == [f"pay {MONDAY}"]
+    assert f"Closed: pay for {MONDAY}" in dts("cancel", "pay#4", "--close", "by hand").stderr
+    assert nights.owed() == []
+
+
+def test_a_future_day_is_closed_for_one_region_and_for_a_follower(dts: Dts, nights: Nights) -> None:
+    nights.put_job({"jobId": "ship", "task": {"content": "./ship"}, "params": DAY | {"region": {}}})
+    nights.follower("mail", "ship", SAME_DAY, params=DAY)
+    for region in ("eu", "us"):
+        schedule = Schedule.of(NIGHTLY | {"job": "ship", "params": {"region": region}})
+        nights.service.put_schedule(region, schedule, "ann")
+    holiday = ("--day", "2099-06-01", "--note", "holiday")
+
+    assert dts("job", "close", "ship", *holiday, "-p", "region=ue").exit_code == ExitCode.USAGE
+    assert "Closed: mail for 2099-06-01. It was not open" in dts("job", "close", "mail", *holiday).stderr
+    assert dts("job", "close", "ship", *holiday, "-p", "region=eu").exit_code == ExitCode.OK
+
+    nights.run("ship", day="2099-06-01", region="us")
+    with pytest.raises(AlreadyDone, match="holiday"):
+        nights.run("ship", day="2099-06-01", region="eu")
+
+
+def test_the_follower_of_a_closed_future_day_is_not_repaired_early(dts: Dts, nights: Nights) -> None:
+    nights.follower("mail", "pay", SAME_DAY, params=DAY)
+    closing = dts("job", "close", "pay", "--day", "2099-06-01", "--note", "holiday")
+    assert "The follower mail for 2099-06-01 will not start" in closing.stderr
+    assert "its time has not come yet" in dts("retry", "--open", "mail", "--also", "not-started", "--yes").stdout
+
+
+def test_the_advice_of_a_cancel_names_the_run_that_is_still_stopping(dts: Dts, nights: Nights) -> None:
+    running = nights.fire("pay", "2026-06-04")
+    nights.backend.run(running)
+    assert "dts job close 'pay#4' --note TEXT" in dts("cancel", running).stderr
+
+
+def test_a_workflow_is_closed_by_the_day_of_its_steps(dts: Dts, nights: Nights) -> None:
+    nights.nightly("night", workflow={"tasks": {"pay": {"job": "pay", "params": {"day": "yesterday"}}}})
+    nights.miss("night", "2026-06-10", "2026-06-11")
+    dts("job", "close", "night", "--day", "2026-06-10", "--note", "by hand")
+    assert [work for work in nights.undone() if "night" in work] == ["night 2026-06-09 missed"]
+
+
+def test_a_failed_hour_is_closed_without_the_later_hours_of_its_day(nights: Nights) -> None:
+    nights.nightly("load", repair="all", schedule=NIGHTLY | {"cron": "0 * * * *"})
+    nights.fail("load", MONDAY)
+    closing = StoreClosing.on(nights.service)
+    assert len(closing.close_work("load", None, "by hand", "ann", MONDAY)["closed"]) == 1
+    assert len(closing.close_work("load", None, "holiday", "ann", "2099-06-01")["closed"]) == 24
+
+
+def test_the_days_of_a_pause_are_listed_and_wait_for_its_end(
+    dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
+    nights.nightly("mail", params=DAY)
+    nights.leave_out("mail", MONDAY)
+
+    assert "only after `dts job resume JOB`" in dts("status").stderr
+    repair = dts("retry", "--open", "--yes")
+    assert repair.exit_code == ExitCode.OK
+    assert "its job is paused; repair it after the pause" in repair.stdout
+
+
 def test_one_region_of_a_day_is_closed(dts: Dts, nights: Nights) -> None:
     nights.put_job({"jobId": "ship", "task": {"content": "./ship"}, "params": DAY | {"region": {}}})
     for region in ("eu", "us"):
@@ -236,7 +310,7 @@ def test_work_without_a_date_parameter_is_closed_by_its_day(dts: Dts, nights: Ni
     nights.fail("timed", "2026-06-04")
     nights.fail("timed", "2026-06-05")
     dts("job", "close", "timed", "--day", "2026-06-04", "--note", "psql")
-    assert [work for work in nights.undone() if "timed" in work] == ["timed 2026-06-05T02:00:00.000Z failed"]
+    assert [work for work in nights.undone() if "timed" in work] == ["timed 2026-06-05 failed"]
 
 
 @pytest.mark.usefixtures("nights")

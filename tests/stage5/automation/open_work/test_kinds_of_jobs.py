@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from common.features.schedules.schedule import Schedule
-from stage5_ops.automation.gaps.services import OpenWorkScan
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.open_work.model import superseded_advice
@@ -29,7 +28,7 @@ def monday_fails_and_tuesday_succeeds(nights: Nights, **fields: Any) -> None:
 def a_person_did_monday_first(nights: Nights) -> None:
     nights.nightly("job", params=YESTERDAY)
     nights.finish(nights.run("job", day=MONDAY))
-    nights.fail("job", TUESDAY)
+    nights.fire("job", TUESDAY)
 
 
 def one_of_two_regions_fails(nights: Nights, params: dict[str, Any]) -> None:
@@ -97,7 +96,7 @@ def a_job_loses_its_date(nights: Nights) -> None:
     nights.finish(nights.fire("job", "2026-06-04"))
 
 
-TUESDAY_NIGHT = f"job {TUESDAY}T02:00:00.000Z failed"
+TUESDAY_NIGHT = f"job {TUESDAY} failed"
 TABLE: dict[str, tuple[Callable[[Nights], None], list[str]]] = {
     "payout": (partial(monday_fails_and_tuesday_succeeds, params=YESTERDAY), [f"job {MONDAY} failed"]),
     "payout-by-hand": (a_person_did_monday_first, []),
@@ -108,7 +107,7 @@ TABLE: dict[str, tuple[Callable[[Nights], None], list[str]]] = {
     "month": (the_date_of_a_monthly_job_is_edited, ["job superseded"]),
     "month-corrected": (partial(the_date_of_a_monthly_job_is_edited, second="2026-11-30"), []),
     "month-last": (partial(the_date_of_a_monthly_job_is_edited, repair="last"), []),
-    "month-all": (partial(the_date_of_a_monthly_job_is_edited, repair="all"), [f"job {MONDAY}T02:00:00.000Z failed"]),
+    "month-all": (partial(the_date_of_a_monthly_job_is_edited, repair="all"), [f"job {MONDAY} failed"]),
     "batch": (partial(the_first_value_fails_and_the_second_succeeds, repair="all"), ["job failed"]),
     "constant": (a_constant_looks_like_a_date, ["job failed"]),
     "hourly": (partial(an_hourly_job_fails_once, hour=23), [f"job {MONDAY} failed"]),
@@ -118,11 +117,11 @@ TABLE: dict[str, tuple[Callable[[Nights], None], list[str]]] = {
     "sync-regions": (partial(one_of_two_regions_fails, params={}), ["job failed"]),
     "dated-last": (partial(monday_fails_and_tuesday_succeeds, params=YESTERDAY, repair="last"), []),
     "plain-all": (partial(monday_fails_and_tuesday_succeeds, repair="all"), [TUESDAY_NIGHT]),
-    "step-dated": (partial(a_step_runs_a_job, inner={"params": YESTERDAY}), [TUESDAY_NIGHT]),
+    "step-dated": (partial(a_step_runs_a_job, inner={"params": YESTERDAY}), [f"job {MONDAY} failed"]),
     "step-all": (partial(a_step_runs_a_job, inner={"repair": "all"}), [TUESDAY_NIGHT]),
     "step-last": (partial(a_step_runs_a_job, inner={"params": YESTERDAY, "repair": "last"}), []),
     "step-constant": (partial(a_step_runs_a_job, inner={"params": YESTERDAY}, params={"day": MONDAY}), []),
-    "date-removed": (a_job_loses_its_date, ["job failed"]),
+    "date-removed": (a_job_loses_its_date, [f"job {MONDAY} failed"]),
 }
 
 
@@ -143,8 +142,6 @@ def test_the_advised_line_settles_superseded_work(nights: Nights, repair: str, u
     assert f"`repair: {repair}`" in superseded_advice(work)
     nights.follower("job", "make", {"number": {"task": "make"}}, params={"number": {"type": "integer"}}, repair=repair)
     assert nights.undone() == undone
-    OpenWorkScan(nights.store).step()
-    assert nights.redis.zcard("works:open") == len(undone)
 
 
 def test_a_superseded_month_is_done_by_a_run_for_its_date(nights: Nights) -> None:

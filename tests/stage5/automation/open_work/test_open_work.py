@@ -8,7 +8,6 @@ import pytest
 from common.domain.errors import InvalidTask
 from common.features.schedules.runs import BACKFILL
 from common.features.schedules.schedule import Schedule
-from stage5_ops.automation.open_work.store import OpenWorkStore, PlannedRun
 from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
 from tests.stage5.projects import member
@@ -28,17 +27,15 @@ def test_only_a_success_for_the_same_day_does_its_work(nights: Nights) -> None:
 
     nights.finish(by_hand, settle=False)
 
-    assert not nights.redis.exists("works:open", "works:unfinished")
+    assert not nights.redis.exists("works:listed:failed", "works:unfinished")
     assert nights.done_by(failed) == "pay#3"
-    (planned,) = OpenWorkStore(nights.store).of_planned("pay", [PlannedRun({"day": MONDAY})])
-    assert planned["doneBy"] == work["running"]
 
 
-def test_a_day_that_was_done_before_its_failure_is_not_open(nights: Nights) -> None:
+def test_a_day_that_was_done_before_its_time_is_skipped(nights: Nights) -> None:
     nights.nightly("pay", params=DAY)
     nights.finish(nights.run("pay", day=MONDAY))
-    assert nights.done_by(nights.fail("pay", MONDAY)) == "pay#1"
-    assert nights.owed() == []
+    nights.fire("pay", MONDAY)
+    assert (nights.ready(), nights.undone()) == ([], [])
 
 
 def test_work_without_a_date_needs_a_success_that_began_later(nights: Nights) -> None:
@@ -90,7 +87,7 @@ def test_a_workflow_is_done_with_its_last_step(nights: Nights) -> None:
     (work,) = nights.open()
     assert work["running"] == work["run"] == {"workflowId": run, "number": 1, "name": "etl#1"}
     nights.finish(f"{run}.b", settle=False)
-    assert not nights.redis.exists("works:open", "works:unfinished")
+    assert not nights.redis.exists("works:listed:failed", "works:unfinished")
 
 
 @pytest.mark.parametrize("kind", [{}, {"workflow": workflow({"a": {}})}], ids=["step", "child"])
@@ -103,7 +100,7 @@ def test_a_success_inside_another_run_does_the_work(nights: Nights, kind: dict[s
     nights.run("all")
     assert nights.owed() == [f"pay {MONDAY}"]
     nights.finish_all(MONDAY)
-    assert not nights.redis.exists("works:open", "works:unfinished")
+    assert not nights.redis.exists("works:listed:failed", "works:unfinished")
 
 
 @pytest.mark.parametrize("kind", [{}, {"workflow": workflow({"a": {}})}], ids=["step", "child"])
@@ -134,7 +131,7 @@ def test_a_schedule_without_a_job_has_open_work_until_it_is_removed(nights: Nigh
         nights.finish(nights.ready()[0], ok=ok)
         assert nights.owed() == owed
     nights.service.delete_schedule("plain", ANN)
-    assert nights.redis.keys("work[s:]*open") == []
+    assert nights.redis.keys("work[s:]*") == []
 
 
 @pytest.mark.parametrize(
@@ -152,7 +149,7 @@ def test_the_scheduled_time_is_the_date_of_a_command_that_reads_it(nights: Night
     # A run that would lack the time is refused.
     with suppress(InvalidTask):
         nights.finish(nights.run("pay"))
-    assert nights.owed() == [f"pay {MONDAY}T02:00:00.000Z"]
+    assert nights.owed() == [f"pay {MONDAY}"]
 
 
 def test_adding_or_removing_a_parameter_with_a_default_keeps_the_work(nights: Nights) -> None:
@@ -160,18 +157,18 @@ def test_adding_or_removing_a_parameter_with_a_default_keeps_the_work(nights: Ni
     nights.fail("pay", MONDAY)
     nights.nightly("pay", params=DAY | {"mode": {"default": "real"}})
     nights.finish(nights.run("pay", day=MONDAY, mode="dry"))
-    assert nights.owed() == [f"pay {MONDAY}"]
+    assert nights.undone() == [f"pay {MONDAY} unknown"]
     nights.finish(nights.run("pay", day=MONDAY))
     assert nights.owed() == []
 
 
-def test_a_removed_job_leaves_no_work(nights: Nights) -> None:
-    nights.nightly("pay", params=DAY)
+def test_a_removed_job_whose_last_run_counts_leaves_no_work(nights: Nights) -> None:
+    nights.nightly("pay")
     nights.fail("pay", MONDAY)
     unfinished = nights.fire("pay", TUESDAY)
     nights.jobs.delete_job("pay", ANN, admin=True)
     nights.finish(unfinished, ok=False)
-    OpenWorkStore(nights.store).clean_up(0)
+    assert nights.undone() == []
     assert nights.redis.keys("work*") == []
 
 
@@ -185,16 +182,17 @@ def test_closed_work_keeps_its_note_until_it_fails_again(nights: Nights) -> None
     assert closed
     assert (closed["by"], closed["note"]) == (ANN, "paid at the bank")
 
+    nights.operations.allow_again("pay", nights.state(failed)["workId"], ANN)
     nights.service.retry([failed], ANN)
     nights.finish(failed, ok=False)
     assert nights.state(failed)["open"]
 
 
 def test_only_the_items_of_a_step_do_work(nights: Nights) -> None:
-    nights.nightly("pay", params={"item": {"default": "all"}})
+    nights.nightly("pay", params={"item": {"type": "date", "default": "today"}})
     nights.fail("pay", MONDAY)
     nights.put_flow("each", {"find": {"returns": "json"}, "go": {"job": "pay", "forEach": {"task": "find"}}})
-    for items, owed in (([], ["pay"]), (["eu"], ["pay"]), (["all"], [])):
+    for items, owed in (([], [f"pay {MONDAY}"]), ([TUESDAY], [f"pay {MONDAY}"]), ([MONDAY], [])):
         nights.run("each")
         nights.finish_all(items)
         assert nights.owed() == owed

@@ -10,7 +10,6 @@ from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.history.runs.causes import cause_key
 from stage5_ops.history.runs.recent import Cause
-from tests.stage5.automation.jobs.console.sample_jobs import start
 from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
@@ -115,7 +114,7 @@ def test_only_a_date_that_a_person_chose_is_a_change_since_the_last_success(nigh
     for run in (scheduled, follower):
         page = browser.get(f"/tasks/{run}").text
         assert ("<ins" in page, "Only the date is different." in page) == (False, True)
-    chosen = start(nights.backend, "pay", day=MONDAY)
+    chosen = nights.again("pay", day=MONDAY)
     assert f'<ins class="text">{MONDAY}</ins>' in browser.get(f"/tasks/{chosen}").text
 
 
@@ -168,9 +167,10 @@ def test_a_bulk_retry_runs_each_open_work_once(nights: Nights, browser: Browser,
 
 
 def test_a_bulk_retry_of_runs_by_hand_proposes_one_for_each_day(nights: Nights, browser: Browser) -> None:
-    runs = [nights.run("pay", day=day) for day in (MONDAY, MONDAY, TUESDAY)]
-    for run in runs:
-        nights.finish(run, ok=False)
+    runs = []
+    for day in (MONDAY, MONDAY, TUESDAY):
+        runs.append(nights.run("pay", day=day))
+        nights.finish(runs[-1], ok=False)
     proposed = re.findall('value="([^"]+)" checked', browser.post("/tasks/retry", task=runs).text)
     assert nights.ready() == []
     browser.post("/tasks/retry", task=proposed, confirmed="yes")
@@ -193,7 +193,8 @@ def test_each_way_to_repeat_a_day_asks_first(nights: Nights, browser: Browser) -
     assert QUESTION in question
     assert nights.ready() == []
     browser.post("/jobs/flow/run", **hidden(question), confirmed="yes")
-    browser.post(f"/workflows/{run}/retry", confirmed="yes")
+    retry = f"/workflows/{run}/retry"
+    browser.post(retry, **hidden(browser.post(retry).text), confirmed="yes")
     assert len(nights.ready()) == 2
 
 
@@ -203,11 +204,9 @@ def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: B
     outdated = browser.get(listing).text
     nights.finish(nights.run("pay", day=TUESDAY))
     page = browser.followed(browser.post(path, **hidden(outdated))).text
-    assert "Done by #1" in page
+    assert "pay#1 has done this work" in page
     assert "Runs created: 2." in browser.followed_to_end(browser.post(path, **hidden(page))).text
     assert nights.ready() == ["pay.20260601T020000Z"]
-    anyway = browser.post(path, **hidden(browser.get(listing).text), confirmed="yes")
-    assert "Runs created: 1." in browser.followed_to_end(anyway).text
 
 
 def test_a_job_whose_work_is_closed_is_not_failing(nights: Nights, browser: Browser) -> None:
@@ -294,10 +293,10 @@ def test_with_once_only_a_yes_to_the_refusal_repeats_a_day(
     assert "Insisted on doing work of" in browser.get("/audit").text
 
 
-def test_a_job_shows_its_once_and_its_schedule_offers_no_second_run(nights: Nights, browser: Browser) -> None:
+def test_a_job_shows_its_once_and_its_schedule_asks_before_a_second_run(nights: Nights, browser: Browser) -> None:
     nights.nightly("pay", params=DAY, once=["day"])
     nights.run("pay")
     assert "only one run may succeed for the same values of day" in browser.get("/jobs/pay").text
     refusal = browser.post("/schedules/pay/run").text
     assert "pay#1 is doing this work" in refusal
-    assert QUESTION not in refusal
+    assert QUESTION in refusal

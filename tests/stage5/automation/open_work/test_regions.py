@@ -8,7 +8,7 @@ from redis import Redis
 from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.open_work.days.operations import StoreDays
-from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 from tests.stage5.console.conftest import browser as browser  # noqa: PLC0414
 from tests.stage5.console.conftest import make_api as make_api  # noqa: PLC0414
@@ -55,20 +55,6 @@ def test_a_cell_says_who_has_paused_the_job_and_why(nights: Nights, browser: Bro
     nights.undone()
     assert "(ann: upgrade)" in browser.get(f"/days/pay/{MONDAY}").text
     assert not any("pauseReason" in work for work in StoreDays.on(nights.service).day_work("pay", MONDAY, ["pay"]))
-
-
-def test_a_failed_run_has_one_box_about_a_retry_with_one_tip(nights: Nights, browser: Browser) -> None:
-    nights.follower("mail", "pay", SAME_DAY, params=DAY)
-    failed = nights.fail("pay", MONDAY)
-    nights.finish(nights.run("pay", day=MONDAY, batch=50))
-    nights.finish(nights.follow())
-
-    page = browser.get(f"/tasks/{failed}").text
-    assert page.partition('id="output"')[0].count('class="note') == 1
-    assert "on a retry, the follower mail would repeat the work of mail#1" in page
-    assert page.count("<code>once") == 1
-    browser.get("/language?to=zh-CN&back=/")
-    assert "会重复 mail#1 的工作" in browser.get(f"/tasks/{failed}").text
 
 
 def test_the_note_of_an_agent_does_not_repeat_the_exit_code(nights: Nights, browser: Browser) -> None:

@@ -100,7 +100,7 @@ def test_the_copy_of_an_older_night_pays_the_day_of_that_night(nights: Nights, p
     nights.service.repeat_workflow(older, ANN)
 
     assert paid_days(nights) == [day(nights, 3)]
-    assert nights.owed() == [f"nightly {day(nights)}T02:00:00.000Z"]
+    assert nights.owed() == [f"nightly {day(nights, 1)}"]
 
 
 @pytest.mark.parametrize("pay", PAY)
@@ -131,7 +131,8 @@ def test_two_times_of_one_day_are_one_piece_of_work(nights: Nights) -> None:
 def test_a_workflow_with_work_for_each_time_keeps_each_time(nights: Nights, step: dict[str, str]) -> None:
     nights.put_job({"jobId": "each", "repair": "all", "task": {"content": "./each"}})
     nights.put_job({"jobId": "timed", "task": {"content": './load "${TASK_SCHEDULED_AT:?}"'}})
-    put_nightly(nights, steps={"pay": {"job": "pay"}, "load": step | {"needs": "pay"}})
+    steps = {"pay": {"job": "pay"}, "load": step | {"needs": "pay"}}
+    put_nightly(nights, steps=steps, schedule=NIGHTLY | {"cron": "0 2,8 * * *"})
     early = fail(nights)
     fail(nights, hour=8)
     nights.run("nightly")
@@ -185,12 +186,12 @@ def test_a_copy_that_fails_opens_no_work(nights: Nights) -> None:
     assert nights.undone() == []
 
 
-def test_a_backfill_of_a_mended_night_says_what_it_repeats(nights: Nights) -> None:
+def test_a_backfill_skips_a_mended_night(nights: Nights) -> None:
     put_nightly(nights)
     nights.run("nightly")
     paid_days(nights)
 
-    run = nights.service.workflow_steps(nights.fire("nightly", day(nights), BACKFILL))
+    nights.fire("nightly", day(nights), BACKFILL)
 
-    assert run
-    assert run["repeats"][0]["message"] == "this run repeats the work of nightly#1, which has succeeded"
+    assert paid_days(nights) == []
+    assert nights.store.schedule_history("nightly")[-1]["reason"] == "nightly#1 has done this work already"

@@ -5,7 +5,6 @@ import pytest
 from common.domain.result import Reason, stopped_result
 from common.features.schedules.runs import BACKFILL
 from stage5_ops.automation.calendars.operations import StoreCalendars
-from stage5_ops.automation.gaps.services import LeftOutScan
 from stage5_ops.automation.jobs.flows.followers import Followers
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
@@ -32,7 +31,7 @@ def test_a_cancelled_day_stays_undone_until_a_run_does_it(nights: Nights) -> Non
     assert (nights.undone(), nights.owed()) == ([f"pay {MONDAY} failed"], [f"pay {MONDAY}"])
 
     nights.finish(nights.run("pay", day=MONDAY))
-    assert not nights.redis.exists("works:open", "works:undone")
+    assert not nights.redis.exists("works:listed:failed", "works:listed:undone")
 
 
 def test_missed_nights_are_undone_unless_the_job_does_not_want_them(nights: Nights) -> None:
@@ -59,9 +58,7 @@ def test_a_night_that_a_hanging_run_has_skipped_is_missed_even_if_a_pause_follow
     nights.fire("pay", MONDAY)
     nights.fire("pay", TUESDAY)
     nights.leave_out("pay", "2026-06-03")
-    assert nights.undone() == [f"pay {TUESDAY} missed"]
-    LeftOutScan(nights.store).step()
-    assert not nights.redis.exists("works:missed")
+    assert nights.undone() == [f"pay {TUESDAY} missed", "pay 2026-06-03 paused"]
 
 
 def test_closing_a_day_names_the_followers_that_owe_it(nights: Nights) -> None:
@@ -92,7 +89,7 @@ def test_each_closed_day_of_a_follower_that_needs_the_value_of_a_step_is_undone(
     nights.fail("make", MONDAY)
     nights.fail("make", TUESDAY)
     nights.operations.close_work("make", None, "made by hand", ANN)
-    assert nights.undone() == [f"load {day}T02:00:00.000Z not-started" for day in (MONDAY, TUESDAY)]
+    assert nights.undone() == [f"load {day} not-started" for day in (MONDAY, TUESDAY)]
 
 
 @pytest.mark.parametrize("end", [Reason.CANCELLED, Reason.TIMEOUT])
@@ -114,7 +111,7 @@ def test_a_day_counts_its_successes(nights: Nights) -> None:
     nights.nightly("pay", params=DAY)
     run = nights.fire("pay", MONDAY)
     nights.finish(run)
-    nights.finish(nights.run("pay", day=MONDAY))
+    nights.finish(nights.again("pay", day=MONDAY))
     assert nights.state(run)["timesDone"] == 2
 
 

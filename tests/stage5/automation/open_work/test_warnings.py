@@ -1,101 +1,69 @@
-"""What dts says about days that a definition loses or does twice. Each story begins on 15 January 2027 at midnight."""
+"""What dts says about a definition that would lose days."""
 
-from types import SimpleNamespace
+from collections.abc import Callable
 from typing import Any
 
-import fakeredis.commands_mixins.server_mixin as fake_server
 import pytest
 
-from common.clock import SystemClock
-from common.domain.errors import InvalidJob
-from common.domain.term import Term
-from common.features.schedules.runs import BACKFILL, PendingRun
+from common.domain.errors import InvalidJob, InvalidSchedule, Rejected
+from common.features.schedules.decision import initial_decision
 from common.features.schedules.schedule import Schedule
-from common.features.stage5.jobs.repeat import repeat_text
-from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
-from common.text.timestamps import to_seconds
-from stage2_zk.scheduler.scans.schedules import ScheduleScan
+from common.features.schedules.store import ScheduleWrite
+from common.settings import Settings
 from stage5_ops.automation.apply.kinds import Step
 from stage5_ops.automation.apply.operations import StoreApply
+from stage5_ops.automation.jobs import doctor
 from stage5_ops.automation.jobs.change_warnings import Changes
 from stage5_ops.automation.jobs.console.form_work import StoreFormWork
-from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.notifications.delivery.lines import translated_body
-from stage5_ops.automation.open_work.days.operations import StoreDays
-from stage5_ops.automation.reruns.backfills import backfill_warnings
-from stage5_ops.system.runners.views import start_view
 from tests.stage5.automation.jobs.flows.stepped import ANN
-from tests.stage5.automation.open_work.nights import DAY, SAME_DAY, Nights
-from tests.support.servers import FakeRedisServer
+from tests.stage5.automation.open_work.changing import REGIONS, TASK, TODAY, Office, new_office, payout
+from tests.stage5.automation.open_work.nights import DAY, SAME_DAY
 
 pytestmark = pytest.mark.long
 
-TODAY = "2027-01-15"
-MIDNIGHT = to_seconds(f"{TODAY}T00:00:00.000Z")
-TASK = {"content": "./pay"}
-REGIONS = DAY | {"region": {"default": "eu"}}
 LOST = f"the schedule pay will not run for {TODAY}, because the new time for that day"
-TWICE = f"the schedule pay will run for {TODAY} a second time"
-
-
-def payout(cron: str, zone: str = "UTC", day: str = "today", **fields: Any) -> dict[str, Any]:
-    params = {"day": {"type": "date", "default": day}}
-    return {"task": TASK, "params": params, "schedule": {"cron": cron, "timezone": zone}, **fields}
-
-
-class Office(Nights):
-    def __init__(self, clock: SimpleNamespace) -> None:
-        super().__init__(FakeRedisServer().client())
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 10**9)
-        self.clock = clock
-
-    def put(self, job_id: str, fields: dict[str, Any]) -> list[str]:
-        """Store a job, and return its warnings. Each must have a translation."""
-        warnings = (self.jobs.put_job(job_id, Job.of(fields), ANN).document or {}).get("warnings", [])
-        assert not any(translated_body(text, "zh-CN").isascii() for text in warnings)
-        return list(warnings)
-
-    def work_until(self, hour: int) -> None:
-        """Let all runs up to this hour succeed."""
-        while self.clock.now < MIDNIGHT + hour * 3600:
-            self.clock.now += 3600
-            while not ScheduleScan(self.store, Term("scheduler-1", 1), SystemClock()).step():
-                pass
-            while self.ready():
-                self.finish_all()
-                Followers(self.store, "manager-1").step()
-
-    def today(self, job_id: str) -> str:
-        return StoreDays.on(self.service).day_work(job_id, TODAY)[0]["state"]
+BERLIN = "Europe/Berlin"
 
 
 @pytest.fixture
 def office(monkeypatch: pytest.MonkeyPatch) -> Office:
-    clock = SimpleNamespace(now=MIDNIGHT + 1)
-    monkeypatch.setattr(fake_server, "time", SimpleNamespace(time=lambda: clock.now))
-    return Office(clock)
+    return new_office(monkeypatch)
+
+
+def schedule(cron: str, **fields: Any) -> Schedule:
+    return Schedule.of({"job": "pay", "cron": cron, "timezone": "UTC", **fields})
+
+
+def refusal(change: Callable[[], object]) -> str:
+    """Return why a change is refused. That must have a translation."""
+    with pytest.raises(Rejected) as refused:
+        change()
+    assert not translated_body(refused.value.args[0], "zh-CN").isascii()
+    return str(refused.value)
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "expected"),
+    ("old", "new", "is_lost"),
     [
-        (payout("0 23 * * *"), payout("0 1 * * *"), LOST),
-        (payout("0 23 * * *"), payout("0 23 * * *", "Asia/Tokyo"), LOST),
-        (payout("0 2 * * *", day="yesterday"), payout("0 2 * * *"), LOST),
-        (payout("0 2 * * *"), payout("0 20 * * *"), TWICE),
-        (payout("0 12 * * *"), payout("0 12 * * *", "America/New_York"), TWICE),
-        (payout("0 2 * * *"), payout("0 2 * * *", day="yesterday"), TWICE),
-        (payout("0 2 * * *"), payout("0 3 * * *"), ""),
-        (payout("0 23 * * *"), payout("0 22 * * *"), ""),
-        (payout("0 23 * * *"), payout("0 1 * * MON"), ""),
-        (payout("0 2 * * *"), payout("0 * * * *"), ""),
-        (payout("0 2 * * *"), payout("0 20 * * *", once=["day"]), ""),
-        (payout("0 23 * * *", repair="last"), payout("0 1 * * *", repair="last"), ""),
+        (payout("0 23 * * *"), payout("0 1 * * *"), True),
+        (payout("0 23 * * *"), payout("0 1 * * *", once=["day"]), True),
+        (payout("0 23 * * *"), payout("0 23 * * *", "Asia/Tokyo"), True),
+        (payout("0 2 * * *", day="yesterday"), payout("0 2 * * *"), True),
+        (payout("0 2 * * *"), payout("0 20 * * *"), False),
+        (payout("0 12 * * *"), payout("0 12 * * *", "America/New_York"), False),
+        (payout("0 2 * * *"), payout("0 2 * * *", day="yesterday"), False),
+        (payout("0 2 * * *"), payout("0 3 * * *"), False),
+        (payout("0 23 * * *"), payout("0 22 * * *"), False),
+        (payout("0 23 * * *"), payout("0 1 * * MON"), False),
+        (payout("0 2 * * *"), payout("0 * * * *"), False),
+        (payout("0 2 * * *"), payout("0 20 * * *", once=["day"]), False),
+        (payout("0 23 * * *", repair="last"), payout("0 1 * * *", repair="last"), False),
     ],
 )
-def test_a_change_in_the_afternoon_warns_only_if_it_loses_or_repeats_a_day(
-    office: Office, old: dict[str, Any], new: dict[str, Any], expected: str
+def test_a_change_in_the_afternoon_warns_exactly_if_a_day_is_then_listed(
+    office: Office, old: dict[str, Any], new: dict[str, Any], is_lost: bool
 ) -> None:
     assert office.put("pay", old) == []
     office.work_until(15)
@@ -105,8 +73,17 @@ def test_a_change_in_the_afternoon_warns_only_if_it_loses_or_repeats_a_day(
     of_apply = StoreApply.on(office.service).apply_warnings([step])
     warnings = office.put("pay", new)
 
-    assert [text[: len(expected)] for text in warnings] == ([expected] if expected else [])
+    assert [text[: len(LOST)] for text in warnings] == ([LOST] if is_lost else [])
     assert (of_editor, of_apply) == (warnings, [f"job pay: {text}" for text in warnings])
+    assert office.undone() == ([f"pay {TODAY} schedule-changed"] if is_lost else [])
+
+
+def test_a_day_that_was_run_manually_is_not_lost(office: Office) -> None:
+    office.put("pay", payout("0 23 * * *", day="yesterday"))
+    office.work_until(15)
+    office.finish(office.run("pay", day="2027-01-14"))
+
+    assert office.put("pay", payout("0 1 * * *", day="yesterday")) == []
 
 
 @pytest.mark.parametrize("work", [{"job": "pay"}, {"task": {"content": "./export $TASK_SCHEDULED_AT"}}])
@@ -121,17 +98,14 @@ def test_the_change_of_a_separate_schedule_warns_too(office: Office, work: dict[
     assert changed.document["warnings"][0].startswith(f"the schedule late will not run for {TODAY}")
 
 
-@pytest.mark.parametrize(("cron", "state"), [("0 2 * * *", "done-twice"), ("0 2,18 * * *", "done")])
-def test_a_daily_schedule_that_does_a_day_again_has_done_it_twice(office: Office, cron: str, state: str) -> None:
-    office.put("pay", payout(cron, repair="all"))
-    office.follower("mail", "pay", SAME_DAY, params=DAY)
+def test_a_schedule_that_is_replaced_by_an_earlier_one_warns_of_its_lost_day(office: Office) -> None:
+    office.put("pay", {"task": TASK, "params": DAY})
+    office.service.put_schedule("old", schedule("0 23 * * *"), ANN)
     office.work_until(15)
 
-    office.put("pay", payout("0 20 * * *", repair="all"))
-    office.work_until(20)
+    (warning,) = Changes(office.store, {}, {"old": None, "new": schedule("0 1 * * *")}).warnings()
 
-    assert (office.today("pay"), office.today("mail")) == (state, state)
-    assert bool(office.task("pay.20270115T200000Z").warnings) == (state == "done-twice")
+    assert warning.message.startswith(f"the schedule new will not run for {TODAY}")
 
 
 def test_a_follower_that_owes_each_day_needs_a_job_with_a_date(office: Office) -> None:
@@ -149,48 +123,53 @@ def test_once_warns_of_a_renamed_parameter_but_not_of_a_new_one(office: Office) 
     office.put("pay", payout("0 2 * * *", once=["day"]))
     office.work_until(2)
     assert office.put("pay", payout("0 2 * * *", once=["day", "region"], params=REGIONS)) == []
+    office.work_until(24 + 2)
 
-    (warning,) = office.put("pay", payout("0 2 * * *", once=["date"], params={"date": DAY["day"]}))
+    (warning,) = office.put("pay", payout("0 2 * * *", once=["day", "area"], params=DAY | {"area": {"default": "eu"}}))
 
-    assert warning.startswith("once: work that is already done was recorded without date")
+    assert warning.startswith("once: work that is already done was recorded without area")
 
 
-def test_once_warns_if_it_does_not_tell_two_schedules_apart(office: Office) -> None:
-    america = Schedule.of({"job": "pay", "cron": "0 3 * * *", "timezone": "UTC", "params": {"region": "us"}})
+def test_once_must_tell_two_schedules_apart(office: Office) -> None:
+    america = schedule("0 3 * * *", params={"region": "us"})
     office.put("pay", payout("0 2 * * *", once=["day"], params=REGIONS))
 
-    (added,) = (office.service.put_schedule("pay-us", america, ANN).document or {})["warnings"]
+    why = refusal(lambda: office.service.put_schedule("pay-us", america, ANN))
 
-    assert added.startswith("once: the schedules pay and pay-us differ only in region")
-    assert office.put("pay", payout("0 1 * * *", once=["day"], params=REGIONS)) == [added]
-    assert office.put("pay", payout("0 1 * * *", once=["day", "region"], params=REGIONS)) == []
-
-
-def test_a_schedule_that_is_renamed_and_moved_names_the_backfill_for_its_lost_day(office: Office) -> None:
-    office.put("pay", {"task": TASK, "params": DAY})
-    office.service.put_schedule("old", Schedule.of({"job": "pay", "cron": "0 23 * * *", "timezone": "UTC"}), ANN)
-    office.work_until(15)
-    new = Schedule.of({"job": "pay", "cron": "0 1 * * *", "timezone": "UTC"})
-
-    (warning,) = Changes(office.store, {}, {"old": None, "new": new}).warnings()
-
-    time = f"{TODAY}T01:00:00Z"
-    assert warning.message.endswith(f"Run `dts schedule backfill new --from {time} --until {time}`")
+    assert why.startswith("once: the schedules pay and pay-us differ only in region")
+    assert "Write `once: [day, region]`" in why
+    office.put("pay", payout("0 2 * * *", once=["day", "region"], params=REGIONS))
+    office.service.put_schedule("pay-us", america, ANN)
+    assert refusal(lambda: office.put("pay", payout("0 2 * * *", once=["day"], params=REGIONS))) == why
 
 
-def test_a_schedule_that_moves_out_of_its_job_warns_of_a_repeated_day(office: Office) -> None:
-    office.put("pay", payout("0 2 * * *"))
-    office.work_until(15)
-    job = Job.of(payout("0 2 * * *") | {"schedule": None})
-    new = Schedule.of({"job": "pay", "cron": "0 20 * * *", "timezone": "UTC"})
+def test_an_apply_is_checked_with_all_its_changes(office: Office) -> None:
+    office.put("pay", payout("0 2 * * *", once=["day"], params=REGIONS))
+    america = schedule("0 3 * * *", params={"region": "us"}).document()
+    added = Step(kind="schedule", id="pay-us", revision="0", source="", definition=america, rank=3)
+    job = payout("0 2 * * *", once=["day", "region"], params=REGIONS)
+    changed = Step(kind="job", id="pay", revision="1", source="", definition=job, rank=1)
 
-    (warning,) = Changes(office.store, {"pay": job}, {"new": new}).warnings()
+    (problem,) = StoreApply.on(office.service).apply_references([added])
 
-    assert warning.message.startswith(f"the schedule new will run for {TODAY} a second time")
+    assert problem.message.startswith("schedule 'pay-us': once: the schedules pay and pay-us differ")
+    assert StoreApply.on(office.service).apply_references([changed, added]) == []
 
 
-def test_once_without_a_moving_date_is_refused_unless_the_schedule_ends(office: Office) -> None:
-    job = payout("0 2 * * *", once=["region"], params=REGIONS)
+def test_once_must_name_the_date_of_each_schedule(office: Office) -> None:
+    advice = "Write `once: [day, region]`"
+    assert advice in refusal(lambda: office.put("pay", payout("0 2 * * *", once=["region"], params=REGIONS)))
+
+    office.put("pay", {"task": TASK, "params": REGIONS, "once": ["region"]})
+    assert advice in refusal(lambda: office.service.put_schedule("nightly", schedule("0 2 * * *"), ANN))
+
+    office.put("pay", {"task": TASK, "params": REGIONS})
+    office.service.put_schedule("nightly", schedule("0 2 * * *"), ANN)
+    assert advice in refusal(lambda: office.put("pay", {"task": TASK, "params": REGIONS, "once": ["region"]}))
+
+
+def test_once_without_any_date_is_refused_unless_the_schedule_ends(office: Office) -> None:
+    job = payout("0 2 * * *", once=["region"], params={"region": {"default": "eu"}})
     with pytest.raises(InvalidJob, match="names no date that the schedule moves"):
         office.put("pay", job)
 
@@ -199,60 +178,58 @@ def test_once_without_a_moving_date_is_refused_unless_the_schedule_ends(office: 
 
 
 @pytest.mark.parametrize(
-    ("cron", "advice"),
-    [("0 2 * * *", ". To prevent that, add `once: [day, region]` to the job pay"), ("0 2,9 * * *", "")],
-)
-def test_a_repeat_names_the_line_to_add_unless_that_skips_regular_runs(office: Office, cron: str, advice: str) -> None:
-    office.put("pay", payout(cron, params=REGIONS))
-    office.work_until(2)
-
-    (repeat,) = office.jobs.run_job("pay", {"day": TODAY}, ANN)["repeats"]
-
-    assert repeat_text(repeat) == f"this run repeats the work of pay#1, which has succeeded{advice}"
-
-
-def test_only_the_starter_is_told_that_the_schedule_will_do_the_same_day(office: Office) -> None:
-    office.put("pay", payout("0 23 * * *", params=REGIONS, repair="all"))
-    later = f"the schedule will do the same work again at {TODAY} 23:00 UTC"
-
-    started = office.jobs.run_job("pay", {"day": TODAY}, ANN)
-
-    assert started["note"] == f"{later}. To prevent that, add `once: [day, region]` to the job pay"
-    assert start_view(started)["note"] == later
-    assert not office.task(started["taskId"]).warnings
-    assert "note" not in office.jobs.run_job("pay", {"day": TODAY, "region": "us"}, ANN)
-    assert "note" not in office.jobs.run_job("pay", {"day": "2027-01-14"}, ANN)
-
-
-def test_with_once_the_schedule_and_a_follower_are_said_to_skip_the_day(office: Office) -> None:
-    office.put("pay", payout("0 23 * * *", once=["day"]))
-    office.follower("mail", "pay", SAME_DAY, params=DAY, once=["day"])
-    office.follower("archive", "mail", SAME_DAY, params=DAY)
-    office.finish(office.run("mail", day=TODAY))
-    office.finish(office.follow())
-
-    started = office.jobs.run_job("pay", {"day": TODAY}, ANN)
-
-    assert started["note"] == f"if this run succeeds, the schedule will skip the same work at {TODAY} 23:00 UTC"
-    assert [*map(repeat_text, started["repeats"])] == ["the follower mail is skipped, because mail#1 has done its work"]
-    assert not office.task(started["taskId"]).warnings
-
-
-@pytest.mark.parametrize(
-    ("once", "expected"),
+    ("times", "is_refused"),
     [
-        (None, f"does it again: {TODAY} 03:00 (pay#1). To prevent that, add `once: [day]` to the job pay"),
-        (["day"], f"the backfill skips these times: {TODAY} 03:00 (pay#1)"),
+        ({"cron": "30 22 * * *"}, True),
+        ({"cron": "30 22 * * MON-FRI"}, True),
+        ({"cron": "30 18 * * *", "timezone": "America/New_York"}, True),
+        ({"cron": None, "every": "1d", "offset": "22h30m", "timezone": BERLIN}, True),
+        ({"cron": "30 21 * * *"}, False),
+        ({"cron": "30 23 * * *"}, False),
+        ({"cron": "30 * * * *"}, False),
+        ({"cron": "30 10,22 * * *"}, False),
+        ({"cron": "30 23 * * *", "timezone": BERLIN}, False),
     ],
 )
-def test_a_backfill_after_a_change_names_the_done_day(office: Office, once: list[str] | None, expected: str) -> None:
-    office.put("pay", payout("0 2 * * *", once=once))
-    office.work_until(15)
-    office.put("pay", payout("0 3 * * *", once=once))
-    (record,) = office.store.schedules(["pay"])
-    assert record
-    turns = [PendingRun(int(MIDNIGHT) + 3 * 3600, BACKFILL)]
+def test_summer_time_must_not_move_a_daily_time_across_midnight(
+    office: Office, times: dict[str, Any], is_refused: bool
+) -> None:
+    office.put("pay", {"task": TASK, "params": DAY, "timezone": BERLIN})
+    nightly = schedule(**times)
 
-    (warning,) = backfill_warnings(office.store, record, turns, turns)
+    if is_refused:
+        why = refusal(lambda: office.service.put_schedule("nightly", nightly, ANN))
+        assert "between 23:30 and 00:30" in why
+        assert why.endswith(f"`timezone: {BERLIN}`")
+    else:
+        assert office.service.put_schedule("nightly", nightly, ANN).answer.done
 
-    assert warning.endswith(expected)
+
+def test_the_zone_of_a_step_counts_too(office: Office) -> None:
+    night = {"workflow": {"tasks": {"pay": {"job": "pay"}}}, "schedule": {"cron": "30 22 * * *", "timezone": "UTC"}}
+    in_berlin = {"task": TASK, "params": DAY, "timezone": BERLIN}
+    office.put("pay", in_berlin)
+    assert "summer time" in refusal(lambda: office.put("night", night))
+
+    office.put("pay", {"task": TASK, "params": DAY})
+    office.put("night", night)
+    office.undone()
+    assert "the schedule night" in refusal(lambda: office.put("pay", in_berlin))
+
+
+def test_a_stored_schedule_that_is_refused_today_goes_on_and_the_doctor_names_it(office: Office) -> None:
+    job = {"task": TASK, "params": DAY, "timezone": BERLIN}
+    office.put("pay", job)
+    old = schedule("30 22 * * *")
+    office.store.put_schedules(
+        [ScheduleWrite("nightly", old, initial_decision(old, "nightly", office.clock.now), "")], ANN
+    )
+
+    office.put("pay", job | {"title": "Payout"})
+    assert office.service.put_schedule("nightly", old, ANN).answer.done
+    with pytest.raises(InvalidSchedule, match="summer time"):
+        office.service.put_schedule("nightly", schedule("30 22 * * *", jitter=5), ANN)
+    office.work_until(23)
+
+    assert office.done_by("nightly.20270115T223000Z") == "pay#1"
+    assert "summer time moves it" in str(list(doctor.checks(office.store, Settings())))

@@ -125,7 +125,7 @@ def test_an_apply_names_the_pause_of_a_changed_or_renamed_job(dts: Dts, ops: Mai
     changed = apply("dump", "./new")
     assert "dump: still paused by ops: database upgrade" in changed
     assert "; next " not in changed
-    assert "dump: no longer paused by ops" in apply("export", "./new")
+    assert "job dump can't be deleted: it has a pause" in apply("export", "./new")
 
 
 def apply_jobs(dts: Dts, folder: Path, job_ids: Sequence[str], *options: str, source: str = "git") -> list[str]:
@@ -171,17 +171,6 @@ def test_a_retry_warns_of_the_pause(dts: Dts, ops: Maintenance) -> None:
     ops.fail("sync", MONDAY)
     ops.pause("sync")
     assert dts("retry", "sync#1").stderr.count("although the job is paused by ops: database upgrade") == 1
-
-
-def test_a_partial_plan_says_so_below_its_list(dts: Dts, ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.automation.pauses.operations.MOST_AT_RESUME", 1)
-    ops.pause("pay", "sync")
-    for job_id in ("pay", "sync"):
-        ops.nightly(job_id, params=DAY)
-        ops.fire(job_id, MONDAY)
-    below = dts("job", "resume", "pay", "sync").output.partition("(due during a pause)")[2]
-    assert "further jobs may have left-out runs (1)" in below
-    assert below.endswith("dts retry --open pay\n")
 
 
 def test_a_plan_without_an_answer_has_done_nothing(dts: Dts, monkeypatch: pytest.MonkeyPatch) -> None:

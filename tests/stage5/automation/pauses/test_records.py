@@ -145,13 +145,10 @@ def test_a_new_time_zone_does_not_change_the_day_that_was_left_out(ops: Maintena
 
 
 @pytest.mark.long
-def test_a_large_resume_says_that_its_list_is_not_complete(ops: Maintenance, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("stage5_ops.automation.pauses.operations.MOST_AT_RESUME", 1)
+def test_a_resume_names_all_jobs_with_left_out_days(ops: Maintenance) -> None:
     ops.nightly("pay", params=DAY)
     ops.nightly("sync", params=DAY)
     ops.pause("pay", "sync")
     ops.fire("pay", MONDAY)
     ops.fire("sync", MONDAY)
-    answer = ops.resume("pay", "sync")
-    assert answer["leftOut"] == ["pay"]
-    assert answer["warnings"][0].startswith("further jobs may have left-out runs (1)")
+    assert ops.resume("pay", "sync")["leftOut"] == ["pay", "sync"]

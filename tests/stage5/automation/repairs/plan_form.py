@@ -34,7 +34,7 @@ class PlanForm:
         self._groups = re.findall(r"<li data-kind=.*?</details>", page, re.DOTALL)
 
     @classmethod
-    def at(cls, browser: Browser, query: str = "") -> "PlanForm":
+    def at(cls, browser: Browser, query: str = "") -> PlanForm:
         answer = browser.get(f"/repairs/new?{query}")
         assert answer.status == 200
         return cls(browser, answer.text)

@@ -8,40 +8,21 @@ from common.domain.status import Answer
 from common.store.base import Limits
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
-from stage5_ops.automation.gaps import owed_runs
-from stage5_ops.automation.gaps.services import LeftOutScan
+from stage5_ops.automation.open_work.services import OwedWorkScan
+from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.store import RepairStore
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.random_runs.clock import DAY, HOUR
-from tests.stage5.automation.repairs.test_repairs import DATED, Morning
-from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
+from tests.stage5.automation.repairs.morning import DATED, Morning, both_shapes, owed, pause, resume
+from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 
 pytestmark = pytest.mark.long
 
 READS_TIME = {"content": "./load $TASK_SCHEDULED_AT"}
 FOLLOWS = {"params": DATED, "after": {"job": "pay", "params": {"day": {"from": "day"}}}}
-both_shapes = pytest.mark.parametrize("shape", [{"task": PLAIN}, {"workflow": {"tasks": {"a": PLAIN}}}], ids=list("tw"))
 both_jobs = pytest.mark.parametrize("job", ["pay", "mail"])
-
-
-def pause(morning: Morning, *jobs: str, nights: int = 1, **times: str) -> str:
-    pause_id = morning.do("ann", "POST", "pauses", jobs=jobs, reason="upgrade", **times)["pauseId"]
-    for _ in range(nights):
-        morning.scan()
-        morning.rounds()
-    return str(pause_id)
-
-
-def resume(morning: Morning, pause_id: str) -> Any:
-    return morning.do("ann", "POST", "pauses/resume", pauseId=pause_id)["leftOut"]
-
-
-def owed(morning: Morning) -> list[str]:
-    LeftOutScan(morning.store).step()
-    rows = morning.get("open-work")["jobs"]
-    return sorted(f"{row['jobId']} {work['days'][0][9:16]}" for row in rows for work in row["work"])
 
 
 @both_shapes
@@ -51,7 +32,8 @@ def test_each_day_runs_once_with_its_time_and_its_followers(morning: Morning, sh
     morning.follower("tidy", "pay", "always")
     morning.put("root", "jobs/sync", task=PLAIN, schedule={"cron": "0 0 * * *"})
     pause_id = pause(morning, "pay", "mail", "sync", nights=2)
-    assert owed(morning) == []
+    assert owed(morning) == ["pay 2", "pay 3"]
+    assert morning.left_out() == ["paused", "paused"]
 
     assert resume(morning, pause_id) == ["pay"]
     assert [work["followers"] for work in morning.plan()["runs"]] == [["mail", "tidy"]] * 2
@@ -59,14 +41,13 @@ def test_each_day_runs_once_with_its_time_and_its_followers(morning: Morning, sh
 
     assert list(map(sorted, morning.rounds())) == [["pay 2"], ["mail 2", "tidy 2"], ["pay 3"], ["mail 3", "tidy 3"]]
     assert sorted(morning.runs_of("pay")) == ["pay.20270302T000000Z", "pay.20270303T000000Z"]
-    assert not morning.store.redis.keys("work*left-out*")
     assert owed(morning) == []
 
 
 def test_work_opens_when_the_last_pause_ends_by_itself_while_the_server_is_down(morning: Morning) -> None:
     first = pause(morning, "pay")
     pause(morning, "pay", nights=0, endsAt=from_seconds(morning.clock.time() + 2 * DAY))
-    assert resume(morning, first) == owed(morning) == []
+    assert resume(morning, first) == []
     morning.scan(2 * DAY + HOUR)
 
     assert morning.rounds() == []
@@ -76,6 +57,7 @@ def test_work_opens_when_the_last_pause_ends_by_itself_while_the_server_is_down(
 def test_nothing_is_owed_for_a_day_done_by_hand_or_dropped_by_the_schedules_own_pause(morning: Morning) -> None:
     pause_id = pause(morning, "pay", nights=2)
     morning.do("ann", "POST", "schedules/pay/pause")
+    assert owed(morning) == ["pay 2", "pay 3"]
     morning.scan()
     morning.do("ann", "POST", "schedules/pay/resume")
     morning.scan()
@@ -93,38 +75,32 @@ def test_a_job_that_is_changed_during_the_pause_owes_its_old_times_with_its_new_
     pause_id = pause(morning, "pay", nights=2)
     move_to("new", "0 5 1 * *")
     resume(morning, pause_id)
-    assert [work["params"]["host"] for work in morning.plan()["runs"]] == ["new", "new"]
-
-    move_to("third", "0 5 1 * *")
-    refused = morning.plan()["leftOut"][0]
-    assert "run the job with these parameters" in refused["reason"]["text"]
-    morning.do("ann", "POST", "jobs/pay/runs", params=refused["params"])
-    morning.rounds()
-    assert owed(morning) == ["pay 3"]
+    morning.repair()
+    assert morning.rounds() == [["pay 2"], ["pay 3"]]
+    assert {morning.get(f"tasks/{run}")["job"]["params"]["host"] for run in morning.runs_of("pay")} == {"new"}
+    assert owed(morning) == []
 
 
-def test_a_job_that_is_due_each_minute_has_one_note_and_owes_each_local_day_once(morning: Morning) -> None:
+def test_a_job_that_is_due_each_minute_owes_a_local_day_after_its_last_time(morning: Morning) -> None:
     morning.put(
         "root", "jobs/pay", task=PLAIN, params=DATED, schedule={"every": "1m", "timezone": "Atlantic/Cape_Verde"}
     )
     pause_id = pause(morning, "pay", nights=0)
     for _ in range(3):
         morning.scan(HOUR)
-    assert morning.store.redis.hlen("work:pay:left-out") == 1
     resume(morning, pause_id)
-    assert [work["params"]["day"] for work in morning.plan()["runs"]] == ["2027-02-28", "2027-03-01"]
+    assert [work["params"]["day"] for work in morning.plan()["runs"]] == ["2027-02-28"]
 
 
-def test_a_schedule_that_reads_its_time_owes_its_newest_times(
-    morning: Morning, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(owed_runs, "MOST_TIMES", 700)
+def test_a_schedule_that_reads_its_time_owes_its_newest_times(morning: Morning) -> None:
     morning.put("root", "schedules/load", task=READS_TIME, every="1s")
     pause_id = pause(morning, "load", nights=0)
-    for _ in range(12):
-        morning.scan(90)
+    morning.scan(1080)
+    # The scheduler passes 20 times in each step.
+    for _ in range(54):
+        morning.scan(0)
     resume(morning, pause_id)
-    LeftOutScan(morning.store).step()
+    OwedWorkScan(morning.store).step()
 
     (row,) = morning.get("open-work")["jobs"]
     assert (row["count"], row["dropped"]) == (1000, 80)
@@ -159,7 +135,9 @@ def test_a_first_run_starts_once_and_needs_another_approver(morning: Morning, jo
     resume(morning, pause(morning, job))
     repair = RepairStore(morning.store).get(morning.repair())
     assert repair
-    of_slow_manager = prepare_first_run(morning.store, repair.item(0))
+    work = OpenWorkStore(morning.store)
+    (record,) = work.records([(job, repair.item(0).work_id)]).values()
+    of_slow_manager = prepare_first_run(morning.store, work.rule(job), record, "default")
 
     assert morning.work() == []
     assert of_slow_manager(repair.ticket(0), "ann") is not Answer.OK
@@ -203,17 +181,18 @@ def test_left_out_work_can_be_closed_while_a_restored_system_is_on_hold(morning:
     morning.store.redis.hset(hold, mapping={"since": from_seconds(morning.clock.time()), "restoring": 1})
     assert owed(morning) == []
     morning.store.redis.hdel(hold, "restoring")
-    assert owed(morning) == ["pay 2"]
-    morning.do("ann", "POST", "open-work/close", jobId="pay", note="paid before the restore")
-    assert owed(morning) == []
+    (work,) = morning.plan()["notDone"]
+    assert work["reason"]["code"] == "unknown"
+    morning.do("ann", "POST", "open-work/close", jobId="pay", day="2027-03-02", note="paid before the restore")
+    assert morning.plan()["notDone"] == []
 
 
 def test_a_large_plan_leaves_checks_to_the_repair(morning: Morning, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.automation.repairs.methods.MOST_EXAMINED", 0)
     resume(morning, pause(morning, "pay"))
-    params = {"day": {"type": "date", "default": "yesterday"}}
-    morning.put("root", "jobs/pay", task=PLAIN, params=params, schedule={"cron": "@daily"})
+    params = DATED | {"region": {}}
+    morning.put("root", "jobs/pay", task=PLAIN, params=params)
     repair = morning.repair()
     assert morning.rounds() == []
-    assert "run the job with these parameters" in morning.get(f"repairs/{repair}")["items"][0]["reason"]["text"]
+    assert "region" in morning.get(f"repairs/{repair}")["items"][0]["reason"]["text"]
     assert owed(morning) == ["pay 2"]

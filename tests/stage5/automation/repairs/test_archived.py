@@ -7,6 +7,8 @@ from redis import Redis
 
 from common.features.schedules.operations import StoreSchedules
 from common.store.keys import Keys
+from stage5_ops.automation.jobs.flows.resolver import StepResolver
+from stage5_ops.automation.jobs.flows.services import create_kinds
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
@@ -25,6 +27,12 @@ SHAPES = {
 }
 
 
+def resolve_steps(store: Store) -> None:
+    resolver = StepResolver(store.store, "m1", create_kinds(store.store, "m1"))
+    while store.store.promote("leader") or resolver.resolve_due():
+        pass
+
+
 @pytest.mark.parametrize("shape", SHAPES.values(), ids=SHAPES)
 def test_an_archived_run_is_retried(redis: Redis, local_archive: Archive, shape: dict[str, Any]) -> None:
     world = World(redis, Keys(), local_archive)
@@ -34,6 +42,7 @@ def test_an_archived_run_is_retried(redis: Redis, local_archive: Archive, shape:
     store.put("wages", task={"content": "./pay"}, params={"day": {"type": "date", "default": "yesterday"}})
     store.put("pay", schedule={"cron": "0 2 * * *"}, **shape)
     StoreSchedules(world.store).backfill_schedule("pay", "2026-01-01T00:00Z", "2026-01-01T23:00Z", "ann")
+    resolve_steps(store)
     (task_id,) = store.ready()
     store.finish(task_id, fails=True)
     world.settle(STUB_LEAVES)
@@ -44,6 +53,7 @@ def test_an_archived_run_is_retried(redis: Redis, local_archive: Archive, shape:
     assert OpenWorkStore(world.store).of_runs([run])[run]["open"]
     repairs.start_repair([work["key"] for work in repairs.plan_repair()["runs"]], False, "ann")
     Repairer(world.store).step()
+    resolve_steps(store)
     store.finish(task_id)
     world.settle(STUB_LEAVES)
     Repairer(world.store).step()

@@ -4,19 +4,18 @@ from typing import Any
 
 import pytest
 
-from stage5_ops.automation.gaps.services import LeftOutScan
+from stage5_ops.automation.open_work.services import OwedWorkScan
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.random_runs.clock import DAY
 from tests.stage5.automation.open_work.test_pages import hidden
-from tests.stage5.automation.repairs.test_after_pause import both_shapes, pause, resume
-from tests.stage5.automation.repairs.test_repairs import Morning
-from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
+from tests.stage5.automation.repairs.morning import Morning, both_shapes, pause, resume
+from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 
 pytestmark = pytest.mark.long
 
 
 def not_done(morning: Morning) -> list[str]:
-    LeftOutScan(morning.store).step()
+    OwedWorkScan(morning.store).step()
     rows = morning.plan()["notDone"]
     return [f"{work['jobId']} {work['params']['day'][-1]} {work['reason']['code']}" for work in rows]
 
@@ -28,7 +27,7 @@ def cancel_a_night(morning: Morning) -> str:
     return str(run)
 
 
-def test_a_missed_day_is_left_out_if_the_job_of_a_step_has_done_it_alone(morning: Morning) -> None:
+def test_a_missed_day_skips_the_step_whose_job_has_done_it_alone(morning: Morning) -> None:
     morning.put("root", "jobs/pay", params={"day": {"type": "date"}}, task={"content": "./pay"})
     morning.daily("close", workflow={"tasks": {"pay": {"job": "pay", "params": {"day": {"from": "day"}}}}})
     morning.scan(2 * DAY)
@@ -37,10 +36,10 @@ def test_a_missed_day_is_left_out_if_the_job_of_a_step_has_done_it_alone(morning
     morning.do("ann", "POST", "jobs/pay/runs", params={"day": "2027-03-02"})
     morning.work()
 
-    plan = morning.plan(choose=["missed"])
+    morning.repair(morning.plan(choose=["missed"])["runs"])
 
-    assert plan["runs"] == []
-    assert "has done the work of the step pay" in plan["leftOut"][0]["reason"]["text"]
+    assert morning.rounds() == []
+    assert not_done(morning) == morning.plan()["runs"] == []
 
 
 def test_cancelled_and_missed_days_run_only_if_chosen_and_then_in_order(morning: Morning) -> None:

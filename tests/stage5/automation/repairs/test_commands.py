@@ -35,7 +35,7 @@ def test_a_cancelled_day_runs_by_the_command_that_the_plan_names(dts: Dts, backe
     assert dts("retry", "pay#1", "--also", "cancelled").exit_code == ExitCode.USAGE
 
 
-def test_the_plan_prints_how_a_success_by_hand_differs(dts: Dts, backend: ApiBackend) -> None:
+def test_the_plan_names_a_manual_success_with_other_values(dts: Dts, backend: ApiBackend) -> None:
     nights = Nights(backend.redis)
     nights.nightly("pay", params=DAY | {"batch": {"type": "integer", "default": 500}})
     nights.fail("pay", MONDAY)
@@ -45,8 +45,8 @@ def test_the_plan_prints_how_a_success_by_hand_differs(dts: Dts, backend: ApiBac
     nights.pauses.resume_jobs(["pay"], "", "ann")
 
     for shown in (left_out, dts("retry", "--open").stdout):
-        assert "pay#2 succeeded for this day with batch=50; this has batch=500." in shown
-        assert "It has: day, batch." in shown
+        assert "pay#2 has done this day with other values" in shown
+        assert "dts retry --open --also unknown" in shown
         assert "close" not in shown
 
 

@@ -7,13 +7,14 @@ from redis import Redis
 
 from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, Nights
 
 pytestmark = pytest.mark.long
 
 BATCH = {"params": DAY | {"batch": {"default": "10"}}, "schedule": NIGHTLY | {"params": {"batch": "50"}}}
 REGION = DAY | {"region": {"default": "eu"}}
-LEFT_OUT: tuple[list[str], list[str]] = ([], ["done-changed"])
+LEFT_OUT: tuple[list[str], list[str]] = ([], ["unknown"])
 
 
 @pytest.fixture
@@ -24,7 +25,9 @@ def nights(redis: Redis) -> Nights:
 def planned(nights: Nights) -> tuple[list[str], list[str]]:
     """Return the jobs that a repair would run, and its reasons for leaving out the other work."""
     plan = StoreRepairs.on(nights.service).plan_repair()
-    return [work["jobId"] for work in plan["runs"]], [work["reason"]["code"] for work in plan["leftOut"]]
+    return [work["jobId"] for work in plan["runs"]], [
+        work["reason"]["code"] for work in plan["leftOut"] + plan["notDone"]
+    ]
 
 
 def put_pay(nights: Nights, **fields: Any) -> None:
@@ -45,8 +48,13 @@ def test_a_day_that_the_earlier_file_has_done_is_left_out(nights: Nights) -> Non
     put_pay(nights, params=DAY, schedule=NIGHTLY)
     run_id = nights.run("pay", day=MONDAY)
     put_pay(nights, **BATCH)
-    assert planned(nights) == ([], ["running"])
+    repairs = StoreRepairs.on(nights.service)
+    repairs.start_repair([work["key"] for work in repairs.plan_repair()["runs"]], False, "ann")
+    Repairer(nights.store).step()
+    assert nights.ready() == [run_id]
     nights.finish(run_id)
+    Repairer(nights.store).step()
+    assert nights.ready() == []
     assert planned(nights) == LEFT_OUT
 
 
@@ -64,8 +72,7 @@ def test_a_schedule_for_other_days_does_not_make_it_other_work(nights: Nights) -
     nights.service.put_schedule("yearly", Schedule.of(NIGHTLY | {"job": "pay", "cron": "0 3 1 1 *"}), "ann")
     nights.fail("pay", MONDAY)
     nights.finish(nights.run("pay", day=MONDAY))
-    (work,) = StoreRepairs.on(nights.service).plan_repair()["leftOut"]
-    assert "for the same dates with batch=10, " in work["reason"]["text"]
+    assert planned(nights) == LEFT_OUT
 
 
 def test_a_success_without_a_region_may_have_done_all_regions(nights: Nights) -> None:

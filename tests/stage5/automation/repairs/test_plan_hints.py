@@ -50,8 +50,8 @@ def test_the_closing_page_also_names_the_payout_by_hand(nights: Nights, browser:
     two_regions(nights)
     nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
     europe, america = browser.get("/jobs/payout/close").text.split('name="close"')[1:]
-    assert "payout#3 succeeded for this day with batch=50; this has batch=500." in europe
-    assert "this has region=us, batch=500." in america
+    assert "payout#3 has done this day with other values" in europe
+    assert "payout#3" not in america
 
 
 def test_the_start_page_counts_a_finished_run_before_its_repair_does(nights: Nights, browser: Browser) -> None:
@@ -78,7 +78,7 @@ def test_a_paused_follower_is_not_promised_and_its_pause_is_named(nights: Nights
     started = plan.send()
 
     assert repaired(nights) == [f"pay {MONDAY}", f"receipt {MONDAY}"]
-    assert "listed only after it ends. Paused:" in browser.followed(started).text
+    assert "repaired only after it ends. Paused:" in browser.followed(started).text
     assert "Paused: revenue" in PlanForm.at(browser, "job=revenue").text
     assert "Paused:" not in PlanForm.at(browser, "job=report").text
 

@@ -123,44 +123,39 @@ def test_nothing_starts_if_a_row_has_changed(nights: Nights, browser: Browser, c
     assert f"report {MONDAY}" in repaired(nights)
 
 
-def test_both_regions_say_how_they_differ_from_a_payout_by_hand(nights: Nights, browser: Browser) -> None:
+def test_the_region_of_a_manual_payout_with_other_values_needs_its_own_tick(nights: Nights, browser: Browser) -> None:
     two_regions(nights)
     nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
 
     plan = PlanForm.at(browser)
 
-    assert sorted(plan.groups()[DOUBTFUL]) == [f"[] payout {MONDAY} eu", f"[] payout {MONDAY} us"]
-    assert "payout#3 succeeded for this day with batch=50; this has batch=500." in plan.row_text("eu")
-    assert "with region=eu, batch=50; this has region=us, batch=500." in plan.row_text("us")
+    assert plan.groups() == {DOUBTFUL: [f"[] payout {MONDAY} eu"], DOWN: [f"[x] payout {MONDAY} us"]}
+    assert "payout#3 succeeded for this day with other values." in plan.row_text("eu")
     assert "payout #3" in browser.followed_to_end(browser.get("/runs?search=payout%233")).text
-    assert plan.text.count("Show payout#3") == 2
-    assert plan.text.count("It has: day, region, batch.") == 1
-    assert len(StoreRepairs.on(nights.service).plan_repair()["runs"]) == 2
-    plan.click_row("us")
+    assert plan.text.count("Show payout#3") == 1
+    plan.click_row("eu")
     plan.send()
-    assert repaired(nights) == [f"payout {MONDAY} us"]
+    assert repaired(nights) == [f"payout {MONDAY} eu", f"payout {MONDAY} us"]
 
 
 def test_a_region_that_can_not_run_has_the_warning_too(nights: Nights, browser: Browser) -> None:
     two_regions(nights)
-    nights.follower("receipt", "payout", SAME_DAY | {"region": {"from": "region"}}, params=DAY | {"region": {}})
     miss(nights, "payout-eu", TUESDAY)
     nights.finish(nights.run("payout", day=TUESDAY, region="eu", batch=50))
-    nights.finish(nights.follow())
+    nights.pauses.pause_jobs(["payout"], "audit", "ann")
 
     plan = PlanForm.at(browser)
 
     assert plan.groups()[DOUBTFUL] == [f"- payout {TUESDAY} eu"]
-    assert "this has batch=500" in plan.row_text(TUESDAY)
-    assert "a follower would repeat the work of receipt#1 Close…Repair without followers" in plan.row_text(TUESDAY)
-    assert "--" not in plan.text
+    assert "with other values" in plan.row_text(TUESDAY)
+    assert "its job is paused" in plan.row_text(TUESDAY)
 
 
 def test_a_payout_by_hand_after_the_page_was_shown_starts_nothing(nights: Nights, browser: Browser) -> None:
     two_regions(nights)
     plan = PlanForm.at(browser)
     nights.finish(nights.run("payout", day=MONDAY, region="eu", batch=50))
-    assert list(PlanForm(browser, plan.send().text).groups()) == [DOUBTFUL]
+    assert list(PlanForm(browser, plan.send().text).groups()) == [DOUBTFUL, DOWN]
     assert repaired(nights) == []
 
 
@@ -189,8 +184,8 @@ def test_a_full_plan_reads_only_what_it_takes_and_counts_the_rest(
     nights.store.cancel([nights.fire("pay", MONDAY)], "ann")
     fail(nights, "report", TUESDAY)
     monkeypatch.setattr("stage5_ops.automation.repairs.planning.MOST_ITEMS", 3)
-    decode = create_autospec(WorkIndex._decode_work, side_effect=WorkIndex._decode_work)
-    monkeypatch.setattr(WorkIndex, "_decode_work", decode)
+    decode = create_autospec(WorkIndex.open_work, side_effect=WorkIndex.open_work)
+    monkeypatch.setattr(WorkIndex, "open_work", decode)
 
     page = PlanForm.at(browser)
 
@@ -203,4 +198,4 @@ def test_a_full_plan_reads_only_what_it_takes_and_counts_the_rest(
     assert [work["params"]["day"] for work in plan["runs"]] == [MONDAY, TUESDAY]
     assert (len(plan["notDone"]), plan["moreNotDone"], plan["more"]) == (3, 28, 0)
     plan = repairs.plan_repair(choose=["missed"])
-    assert ([work["params"]["day"][-2:] for work in plan["runs"]], plan["more"]) == (["01", "02", "03"], 29)
+    assert ([work["params"]["day"][-2:] for work in plan["runs"]], plan["more"]) == (["01", "02", "03"], 30)

@@ -1,105 +1,28 @@
 """A repair runs open work once, in order, whatever else happens meanwhile."""
 
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
-from redis import Redis
 
 from common.domain.attempt import Attempt
 from common.domain.errors import InvalidJob
 from common.domain.result import Reason, failure
 from common.domain.status import Answer
-from common.domain.term import Term
-from common.features.upgrades.versions import FEATURES, STAGE_5_FEATURES
 from common.store.base import Limits
 from common.store.tasks import TaskStore
-from common.text.timestamps import from_seconds
-from stage2_zk.scheduler.scans.schedules import ScheduleScan
 from stage5_ops.agents.http.program.messages import MAY_GO_ON
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.starting import start_item
 from stage5_ops.automation.repairs.store import RepairStore
 from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
-from tests.stage5.automation.jobs.flows.nesting import Nesting
-from tests.stage5.automation.jobs.random_runs.clock import DAY, MovedClock
+from tests.stage5.automation.jobs.random_runs.clock import DAY
+from tests.stage5.automation.repairs.morning import DATED, Morning
+from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 from tests.stage5.console.conftest import BOOT
 from tests.stage5.projects import add_projects, member
-from tests.support.store_invariants import assert_consistent
 
 pytestmark = pytest.mark.long
-
-DATED = {"day": {"type": "date", "default": "today"}}
-
-
-class Morning(Nesting):
-    def __init__(self, redis: Redis, folder: Path) -> None:
-        self.clock = MovedClock(redis)
-        self.clock.advance(10)
-        super().__init__(redis, folder)
-        self.store.announce("scheduler s1", [*STAGE_5_FEATURES, *FEATURES], 365 * DAY)
-
-    def daily(self, job: str, overlap: str = "skip", **fields: Any) -> None:
-        fields = fields or {"task": PLAIN}
-        self.put("root", f"jobs/{job}", params=DATED, schedule={"cron": "0 0 * * *", "overlap": overlap}, **fields)
-
-    def follower(self, job: str, leader: str, when: str = "success") -> None:
-        after = {"job": leader, "when": when, "params": {"day": {"from": "day"}}}
-        self.put("root", f"jobs/{job}", task=PLAIN, params=DATED, after=after)
-
-    def scan(self, seconds: int = DAY) -> None:
-        self.clock.advance(seconds)
-        ScheduleScan(self.store, Term("leader", 1), self.clock).step()
-
-    def bad_nights(self, count: int) -> None:
-        for _ in range(count):
-            self.scan()
-            self.work(ok=False)
-
-    def work(self, *, ok: bool = True) -> list[str]:
-        """Let a new task-manager take a step, and run all that is ready. Returns the jobs with their days."""
-        self.step()
-        done = []
-        for task_id in self.backend.ready():
-            job = self.get(f"tasks/{task_id}")["job"]
-            done.append(f"{job['jobId']} {job['params']['day'][-1]}")
-            self.given(task_id, fails=not ok)
-        return done
-
-    def rounds(self) -> list[list[str]]:
-        return list(iter(self.work, []))
-
-    def step(self) -> None:
-        Repairer(self.store).step()
-        self.settle()
-        Repairer(self.store).step()
-
-    def plan(self, who: str = "ann", **selection: Any) -> Any:
-        return self.do(who, "POST", "repairs/plan", **{"jobs": [], **selection})
-
-    def left_out(self, **selection: Any) -> list[str]:
-        return [work["reason"]["code"] for work in self.plan(**selection)["leftOut"]]
-
-    def repair(self, shown: Any = None, who: str = "ann", **options: Any) -> str:
-        keys = [work["key"] for work in shown or self.plan(who)["runs"]]
-        return str(self.do(who, "POST", "repairs", work=keys, **options)["repairId"])
-
-    def states(self, repair: str) -> list[str]:
-        self.step()
-        items = self.get(f"repairs/{repair}")["items"]
-        return [item["reason"]["code"] if item["reason"] else item["state"] for item in items]
-
-
-@pytest.fixture
-def morning(redis: Redis, tmp_path: Path) -> Iterator[Morning]:
-    found = Morning(redis, tmp_path)
-    found.daily("pay")
-    yield found
-    found.api.close()
-    redis.delete("test-clock")
-    assert_consistent(redis, found.backend.keys)
 
 
 def test_days_run_in_order_and_together_only_if_the_schedule_allows_it(morning: Morning) -> None:
@@ -221,18 +144,20 @@ def test_a_changed_workflow_without_secrets_is_retried_in_its_revision(morning: 
     assert morning.states(repair) == ["succeeded"]
 
 
-def test_the_plan_leaves_out_what_would_repeat_work(morning: Morning) -> None:
+def test_the_plan_leaves_out_work_in_progress_but_not_the_leader_of_a_done_follower(morning: Morning) -> None:
     morning.follower("book", "pay")
     morning.bad_nights(2)
     failed = [{"taskId": run} for run in morning.runs_of("pay")]
     shown = morning.plan()["runs"]
     morning.start("pay", day="2027-03-03")
     morning.start("book", day="2027-03-02")
-    assert morning.left_out() == ["repeats", "running"]
+    assert morning.left_out() == ["running"]
     morning.rounds()
 
-    assert morning.states(morning.repair(shown)) == ["settled", "repeats"]
-    assert morning.left_out(runs=[*failed, {"taskId": "unknown"}]) == ["done", "not-open", "repeats"]
+    repair = morning.repair(shown)
+    assert morning.rounds() == [["pay 2"], ["book 2"]]
+    assert morning.states(repair) == ["settled", "succeeded"]
+    assert morning.left_out(runs=[failed[0], {"taskId": "unknown"}]) == ["done", "not-open"]
     assert morning.refused("ann", "POST", "repairs", work=["pay"]).endswith("show the plan again")
     assert morning.refused("ann", "POST", "repairs/plan", job="pay")
 
@@ -287,8 +212,9 @@ def test_steps_that_a_failed_run_by_hand_has_done_are_not_repeated(morning: Morn
     morning.work()
     morning.work(ok=False)
 
-    assert morning.states(repair) == morning.left_out() == ["partly-done"]
-    morning.do("ann", "POST", f"workflows/{by_hand}/retry")
+    assert morning.states(repair) == ["failed-again"]
+    assert morning.plan()["runs"][0]["run"] == {"workflowId": by_hand}
+    morning.repair()
     assert (morning.rounds(), morning.left_out()) == ([["pay 2"]], [])
 
 
@@ -298,16 +224,13 @@ def test_a_step_whose_job_has_run_alone_is_not_repeated(morning: Morning, kind: 
     morning.daily("close", workflow={"tasks": {"pay": {"job": "pay", "params": {"day": {"from": "day"}}}}})
     morning.bad_nights(1)
     morning.step()
-    (shown,) = morning.plan()["runs"]
+    (shown,) = morning.plan(jobs=["close"])["runs"]
     morning.do("ann", "POST", "jobs/pay/runs", params=shown["params"])
     morning.work()
 
-    (left,) = morning.plan()["leftOut"]
-    assert "has done the work of the step pay" in left["reason"]["text"]
-    morning.do("ann", "POST", "repairs", work=[shown["key"]])
-    question = morning.browser("ann").post(f"/workflows/{shown['run']['workflowId']}/retry")
-    assert "the step pay repeats the work of pay#2" in question.text
+    repair = morning.repair()
     assert morning.rounds() == []
+    assert morning.states(repair) == ["succeeded"]
 
 
 def test_a_new_run_warns_of_the_steps_that_it_repeats(morning: Morning) -> None:
@@ -324,43 +247,32 @@ def test_a_new_run_warns_of_the_steps_that_it_repeats(morning: Morning) -> None:
     plan = morning.do("ann", "POST", f"workflows/{work['run']['workflowId']}/reruns/plan", steps=["all"])
     assert any(warning.startswith("parts of all have succeeded") for warning in plan["warnings"])
 
-    browser = morning.browser("ann")
-    assert (
-        "repeats the steps that have succeeded in close#1"
-        in browser.post("/jobs/close/run", revision="1", **{"param-day": work["params"]["day"]}).text
-    )
-    assert morning.rounds() == []
 
-
-def test_the_plan_names_a_success_by_hand_with_other_parameters(morning: Morning) -> None:
+def test_a_day_that_was_done_with_other_values_runs_only_if_it_is_chosen(morning: Morning) -> None:
     morning.put(
         "root", "jobs/pay", task=PLAIN, params=DATED | {"note": {"optional": True}}, schedule={"cron": "@daily"}
     )
     morning.bad_nights(1)
-    morning.do("ann", "POST", "jobs/pay/runs", params=morning.plan()["runs"][0]["params"] | {"note": "by hand"})
-    morning.work()
-    assert morning.plan()["runs"][0]["notes"][0].startswith("pay#2 succeeded for this day with note=by hand;")
-    failed = morning.plan()["runs"][0]["run"]["taskId"]
-    assert "pay#2 succeeded" in morning.browser("ann").post(f"/tasks/{failed}/retry").text
-    assert morning.rounds() == []
+    shown = morning.plan()["runs"]
+    morning.given(morning.start("pay", day="2027-03-02", note="by hand"))
+
+    assert morning.states(morning.repair(shown)) == ["refused"]
+    plan = morning.plan()
+    assert plan["runs"] == []
+    assert plan["notDone"][0]["reason"]["text"].startswith("pay#2 has done this day with other values")
+    morning.repair(morning.plan(choose=["unknown"])["runs"])
+    assert morning.rounds() == [["pay 2"]]
 
 
-def test_runs_by_hand_that_did_some_steps_are_named(morning: Morning) -> None:
-    def pay_without_mail() -> None:
-        morning.do("ann", "POST", "jobs/close/runs", params={"day": day})
-        morning.work()
-        morning.work(ok=False)
-
+def test_a_run_is_left_out_if_an_earlier_one_has_done_some_steps(morning: Morning) -> None:
     morning.daily("close", workflow={"tasks": {"pay": PLAIN, "mail": PLAIN | {"needs": ["pay"]}}})
-    day = from_seconds(morning.store.now() + DAY)[:10]
-    pay_without_mail()
+    morning.start("close", day="2027-03-02")
+    morning.work()
+    morning.work(ok=False)
     morning.bad_nights(1)
-    (work,) = morning.plan(jobs=["close"])["runs"]
-    assert work["notes"][0].startswith("close#1 ran earlier")
 
-    pay_without_mail()
-    plan = morning.do("ann", "POST", f"workflows/{work['run']['workflowId']}/reruns/plan", steps=["pay"])
-    assert plan["warnings"][0].startswith("this run repeats the steps that have succeeded in close#3")
+    (left,) = morning.plan(jobs=["close"])["leftOut"]
+    assert left["reason"]["text"] == "close#1 has done some of its steps; retry close#1 instead"
 
 
 def test_a_run_from_a_step_warns_of_the_items_that_it_repeats(morning: Morning) -> None:
@@ -383,10 +295,9 @@ def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Mor
     assert "Its follower mail gets day=" in morning.plan()["runs"][0]["notes"][0]
 
 
-def test_a_follower_gets_each_day_once_it_is_passed_on_as_advised(morning: Morning) -> None:
+def test_a_follower_gets_each_day_once_it_is_passed_on(morning: Morning) -> None:
     morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
     morning.bad_nights(2)
-    assert "`after.params`" in morning.plan()["leftOut"][0]["reason"]["text"]
     morning.follower("mail", "pay")
     morning.repair()
     assert morning.rounds() == [["pay 2"], ["mail 2"], ["pay 3"], ["mail 3"]]
@@ -400,16 +311,15 @@ def test_a_day_that_succeeded_with_changed_parameters_is_left_out(morning: Morni
     morning.bad_nights(2)
     morning.put("root", "jobs/pay", params=change | region, **job)
     day = {next(iter(change)): "2027-03-03"}
-    morning.given(morning.start("pay", **day))
-    assert morning.left_out() == []
-    shown = morning.plan()["runs"]
-
     morning.given(morning.start("pay", region="eu", **day))
-    (left,) = morning.plan()["leftOut"]
-    assert left["reason"]["text"].startswith("pay#4 succeeded for the same dates")
-    assert "batch=100" in left["reason"]["text"].partition("this has")[2]
-    morning.repair(shown)
-    assert morning.rounds() == [["pay 2"]]
+
+    morning.repair()
+    morning.step()
+    (run,) = morning.backend.ready()
+    assert "2027-03-02" in morning.get(f"tasks/{run}")["job"]["params"].values()
+    morning.given(run)
+    morning.step()
+    assert morning.backend.ready() == []
 
 
 def test_a_call_with_an_unknown_outcome_keeps_its_id(morning: Morning) -> None:

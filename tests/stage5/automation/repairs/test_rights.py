@@ -16,8 +16,8 @@ from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.access.trust.office import KEY, MENDED, SHIP
 from tests.stage5.automation.jobs.random_runs.clock import DAY
-from tests.stage5.automation.repairs.test_repairs import Morning
-from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
+from tests.stage5.automation.repairs.morning import Morning
+from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 
 ADA = person_name("https://id.example", "1", "ada")
 

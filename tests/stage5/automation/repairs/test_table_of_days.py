@@ -6,13 +6,13 @@ from urllib.parse import urlencode
 
 import pytest
 
-from stage5_ops.automation.gaps.services import LeftOutScan
+from stage5_ops.automation.open_work.services import OwedWorkScan
 from tests.stage5.access.trust.office import PLAIN
 from tests.stage5.automation.jobs.random_runs.clock import DAY
 from tests.stage5.automation.open_work.test_pages import close_first, hidden
+from tests.stage5.automation.repairs.morning import Morning
+from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 from tests.stage5.automation.repairs.test_choices import cancel_a_night
-from tests.stage5.automation.repairs.test_repairs import Morning
-from tests.stage5.automation.repairs.test_repairs import morning as morning  # noqa: PLC0414
 from tests.stage5.console.conftest import Browser
 
 pytestmark = pytest.mark.long
@@ -48,7 +48,7 @@ def test_a_cell_names_its_state_and_leads_to_its_run_or_says_why_it_has_none(mor
     (failed,) = morning.runs_of("pay")
     morning.scan(2 * DAY)
     morning.rounds()
-    LeftOutScan(morning.store).step()
+    OwedWorkScan(morning.store).step()
     browser = morning.browser("ann")
 
     cells = dict(re.findall(r'href="(/days/[^"]+)" aria-label="([^"]+)"', browser.get("/").text))
@@ -111,9 +111,9 @@ def test_a_search_finds_a_job_beyond_the_first_page(morning: Morning, monkeypatc
 def test_deleting_a_paused_job_mentions_its_left_out_days(morning: Morning) -> None:
     browser = morning.browser("root")
     morning.do("ann", "POST", "pauses", jobs=["pay"], reason="retired")
-    assert "has left out some days" not in browser.post("/jobs/pay/delete", ask="1", revision="1").text
+    assert "Missing runs of this job" not in browser.post("/jobs/pay/delete", ask="1", revision="1").text
     morning.scan()
-    assert "has left out some days" in browser.post("/jobs/pay/delete", ask="1", revision="1").text
+    assert "Missing runs of this job: 1." in browser.post("/jobs/pay/delete", ask="1", revision="1").text
 
 
 def test_a_cell_without_open_work_plans_nothing(morning: Morning) -> None:

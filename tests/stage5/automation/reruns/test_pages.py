@@ -69,17 +69,3 @@ def test_the_plan_is_shown_first_and_two_clicks_start_one_run(office: Pipelines)
     new, _ = office.runs_of("etl")
     assert "reused from etl#1" in browser.get(f"/workflows/{new}").text
     assert office.browser("bob").post(path, **form | {"request": "other"}).status == 409
-
-
-def test_no_retry_is_recommended_whose_follower_has_done_the_day(office: Pipelines) -> None:
-    params = {"day": {"type": "date", "default": "today"}}
-    office.flow("etl", ETL, params=params, schedule={"cron": "0 0 29 2 *", "timezone": "UTC"})
-    office.flow("mail", {"send": {}}, params=params, after={"job": "etl", "params": {"day": {"from": "day"}}})
-    old = office.start("etl", day="2026-01-01")
-    office.play(old, "convert")
-    office.play(office.start("mail", day="2026-01-01"))
-
-    page = office.browser("ann").get(f"/workflows/{old}").text
-
-    assert "the follower mail would repeat the work of mail#1" in page
-    assert recommended(page) == []

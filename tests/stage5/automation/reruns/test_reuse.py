@@ -76,6 +76,8 @@ def test_the_scheduled_time_reaches_child_runs_whose_values_can_be_reused(office
     assert office.now(f"{child}.a")["env"] == {"TASK_SCHEDULED_AT": env["TASK_SCHEDULED_AT"]}
     office.play(child)
     office.play(new)
+    _, refusal = office.call("ann", "POST", f"workflows/{new}/reruns", {"steps": ["last"]})
+    office.do("ann", "POST", "open-work/again", jobId="etl", workId=refusal["workId"])
     third = office.again(new, "last")
     assert office.now(f"{third}.last")["env"] == env | {"PARAM_N": '{"a":7}'}
 
@@ -91,7 +93,7 @@ def test_a_double_click_starts_one_run_and_its_followers_are_announced(office: P
     office.play(new)
     assert office.again(old, "load", requestId="click") == new
     assert len(office.runs_of("pay")) == 1
-    assert "repeats the work of etl#2" in office.plan(old, "load")["warnings"][-1]
+    assert "etl#2 has done this work" in office.plan(old, "load")["warnings"][-1]
 
 
 def test_it_waits_for_its_turn_and_does_not_repeat_a_retry_that_came_first(office: Pipelines) -> None:
@@ -126,7 +128,7 @@ def test_only_a_real_change_of_a_scheduled_step_is_a_warning(office: Pipelines) 
     office.flow("etl", ETL, schedule=HOURLY, params={"day": {"type": "date", "default": "today"}})
     old = office.fires("etl")
     office.play(old)
-    assert office.plan(old, "load")["warnings"] == ["this run repeats the work of etl#1, which has succeeded"]
+    assert office.plan(old, "load")["warnings"] == []
     office.flow("etl", ETL | {"extract": RETURNS | {"content": "./new"}}, params={"day": {"type": "date"}})
     assert office.plan(old, "load")["warnings"][0] == "extract was changed since etl#1, but its old result is reused"
 

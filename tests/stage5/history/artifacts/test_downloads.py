@@ -139,7 +139,7 @@ class Source:
         self.sent.append(path)
         yield b"new"
 
-    def save(self, folder: Path, *, overwrite: bool = False) -> "Source":
+    def save(self, folder: Path, *, overwrite: bool = False) -> Source:
         save_files(self, self.files("a", 1), folder, overwrite=overwrite)
         return self
 

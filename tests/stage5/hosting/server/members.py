@@ -30,7 +30,7 @@ class MemberProcess(ServerProcess):
     def launch(self, *options: str) -> None:
         super().launch("--no-agent", *options)
 
-    def join(self, other: "MemberProcess") -> None:
+    def join(self, other: MemberProcess) -> None:
         copy_membership(other.directory, self.directory, self.address)
 
     @contextmanager

@@ -30,10 +30,10 @@ class Dts:
     home: Path
     more: dict[str, str] = field(default_factory=dict)
 
-    def __call__(self, *args: str, **env: str) -> "subprocess.CompletedProcess[str]":
+    def __call__(self, *args: str, **env: str) -> subprocess.CompletedProcess[str]:
         return forks.DTS.run(args, self.environment(**env), timeout=85)
 
-    def start(self, *args: str, **env: str) -> "subprocess.Popen[str]":
+    def start(self, *args: str, **env: str) -> subprocess.Popen[str]:
         """Start a command without waiting for it."""
         pipe = subprocess.PIPE
         return subprocess.Popen([DTS, *args], env=self.environment(**env), stdout=pipe, stderr=pipe, text=True)

@@ -172,7 +172,7 @@ def test_after_a_failure_on_a_terminal_the_system_runs_until_q_and_only_the_logs
 
 
 @contextlib.contextmanager
-def _started(dts: Dts, **env: str) -> "Iterator[subprocess.Popen[str]]":
+def _started(dts: Dts, **env: str) -> Iterator[subprocess.Popen[str]]:
     """Start a demo, and kill it at the end of the block."""
     demo = dts.start("demo", "1", "--auto", **env)
     try:
@@ -182,7 +182,7 @@ def _started(dts: Dts, **env: str) -> "Iterator[subprocess.Popen[str]]":
         demo.communicate()
 
 
-def _read_up_to(text: str, demo: "subprocess.Popen[str]") -> str:
+def _read_up_to(text: str, demo: subprocess.Popen[str]) -> str:
     assert demo.stdout
     printed = ""
     while text not in printed:

@@ -85,7 +85,7 @@ def test_without_a_stage_nothing_can_be_checked(dts: Dts, as_json: bool) -> None
 
 
 def test_nothing_can_be_checked_without_a_free_slot_an_agent_the_stage_or_redis(up: Dts, own_redis: OwnRedis) -> None:
-    def refused(*options: str) -> "subprocess.CompletedProcess[str]":
+    def refused(*options: str) -> subprocess.CompletedProcess[str]:
         ended = up("verify", "1", *options)
         assert (ended.returncode, "✗" in ended.stdout) == (2, False), ended.stdout
         return ended

@@ -209,9 +209,8 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # Those for I49 are in tests/common/store/test_progress.py.
     # Those for I50 are in tests/stage5/automation/jobs/flows/test_handlers.py.
     # Those for I51 are in tests/stage5/automation/rates/test_history_check.py.
-    # Those for I52 are in test_owed_work.py, and for I53 in test_pauses.py.
-    # Those for I54 and I55 are in test_days_and_once.py.
-    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 56))}
+    # Those for I53 are in test_pauses.py, and for I52 and I54 to I58 in test_work.py.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 59))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 

@@ -12,6 +12,7 @@ def first_comment_line(text: str) -> int:
     end = 0
     with suppress(yaml.YAMLError):
         for token in yaml.scan(text, yaml.SafeLoader):
+            assert token.start_mark and token.end_mark  # noqa: S101, PT018 - the scanner sets both
             start = token.start_mark.index
             if isinstance(token, yaml.ScalarToken) and token.style in ("|", ">"):
                 # The value of a block begins on the next line.

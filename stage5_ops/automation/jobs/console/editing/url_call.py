@@ -71,7 +71,7 @@ def _parse_json(text: str, advice: str) -> Any:
     try:
         # The strict reader has its own type for numbers, which the YAML writer refuses.
         value = json.loads(json.dumps(load_json(text), allow_nan=False))
-    except (BadSyntax, ValueError):
+    except BadSyntax, ValueError:
         raise InvalidJob(advice) from None
     # In `http`, null means that the field is left out.
     if value is None:

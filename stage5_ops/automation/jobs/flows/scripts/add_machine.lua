@@ -13,6 +13,7 @@ local People = require 'stage5_ops.base.store.scripts.people'
 local Quotas = require 'stage5_ops.automation.projects.scripts.quotas'
 local Shared = require 'shared'
 local Warnings = require 'stage5_ops.base.store.scripts.warnings'
+local WorkRuns = require 'stage5_ops.automation.open_work.scripts.work_runs'
 local Workflows = require 'lib.workflows'
 
 -- lib/new_task.lua names the first keys. The caller has read the workflow's createdAt and tasks. `admin` is '1' if an admin
@@ -69,6 +70,7 @@ for _, new in ipairs(tasks) do
   end
   Gates.again[id] = true
   Handlers.on_added_machine(task)
+  WorkRuns.on_added_machine({ id = id, key = task, job = job, workflow = workflow })
   local rule = Approvals.on_retry(task, workflow, approval, job, admin)
   -- The history checker treats this entry like a retry.
   redis.call('DEL', new.history)

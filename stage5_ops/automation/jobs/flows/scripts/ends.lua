@@ -8,10 +8,10 @@ local Notifications = require 'stage5_ops.automation.notifications.scripts.notif
 local People = require 'stage5_ops.base.store.scripts.people'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Status = require 'lib.status'
+local Renames = require 'stage5_ops.automation.open_work.scripts.renames'
 local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 local Time = require 'lib.time'
 local Warnings = require 'stage5_ops.base.store.scripts.warnings'
-local WorkIds = require 'stage5_ops.automation.open_work.scripts.work_ids'
 local Workflows = require 'lib.workflows'
 
 -- Returns the status of a workflow if all its tasks have ended, as `workflow_status` does. Otherwise it may return a
@@ -128,13 +128,16 @@ local function on_run_end(name, status)
   end
   for follower in string.gmatch(followers or '', '%S+') do
     local after = decoded(hmget(space .. 'job:' .. follower, 'summary')).after or {}
-    if after.job == job and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
+    local still_follows = after.job == job or after.job == Renames.heir_of(job)
+    if still_follows and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
       local cause = follower .. ' ' .. name .. ' ' .. created
+      local piece = decoded(hmget(run, 'piece'))
       redis.call('HSET', space .. 'after:ends', cause,
-        cjson.encode({ job = job, params = params, startedBy = started_by, at = Time.stamp, lineage = lineage_after(run),
+        cjson.encode({ job = after.job, params = params, startedBy = started_by, at = Time.stamp,
+          lineage = lineage_after(run),
           untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil,
-          first = hmget(run, 'followsFirst') or nil, planned = WorkIds.planned_at(name),
-          standsInFor = WorkIds.stands_in_for(name) }))
+          first = hmget(run, 'followsFirst') or nil, planned = piece.plannedAt or hmget(run, 'plannedAt') or nil,
+          day = piece.day, standsInFor = hmget(run, 'standsInFor') or nil }))
       redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower

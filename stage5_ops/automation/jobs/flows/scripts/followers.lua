@@ -1,8 +1,8 @@
 -- Links a new run to the run or step that has caused it.
 local Cancels = require 'stage5_ops.automation.descendants.scripts.cancels'
 local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
+local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
-local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
 
 -- If another run causes a job's new run, that has the field `follows` (a member of after:due), or `parent` (a step) with
 -- `parentRound`. Returns whether that cause is used up or withdrawn.
@@ -33,7 +33,7 @@ local function link_run(run)
     Ends.pass_people_up(run.key, step)
     return Steps.wake_step(run.parent)
   elseif run.follows then
-    local left_out = run.repair and WorkRecords.read(run.job, 'open', run.work).follower
+    local left_out = run.repair and (Records.read(run.job, decoded(run.piece).id or '') or {}).follower
     local ended = decoded(left_out and left_out.ended or hmget(space .. 'after:ends', run.follows))
     redis.call('HSET', run.key, 'lineage', ended.lineage or '{}', 'followsName', ended.name or '',
       'followsFirst', ended.first or ended.name or '')

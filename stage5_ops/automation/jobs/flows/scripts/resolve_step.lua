@@ -1,10 +1,8 @@
 -- resolve_step: stores what a task-manager has decided about a step.
 -- The values that it has read are still valid if the step is unchanged: `retry` refuses a task while a step that needs
 -- it is being resolved.
--- Returns OK; STALE_STATE: the step has changed; {CONFLICT, the reason}: the `once` of its job refuses to run it
+-- Returns OK; STALE_STATE: the step or its job's rule has changed; {CONFLICT, the reason}: the gate refuses its work
 local History = require 'lib.history'
-local Once = require 'stage5_ops.automation.open_work.scripts.once'
-local OpenWork = require 'stage5_ops.automation.open_work.scripts.open_work'
 local Queue = require 'lib.queue'
 local RunOrder = require 'stage5_ops.automation.jobs.scripts.run_order'
 local Status = require 'lib.status'
@@ -12,7 +10,8 @@ local Steps = require 'stage5_ops.automation.jobs.flows.scripts.steps'
 local Time = require 'lib.time'
 local Warnings = require 'stage5_ops.base.store.scripts.warnings'
 local Watches = require 'lib.watches'
-local WorkRecords = require 'stage5_ops.automation.open_work.scripts.work_records'
+local WorkGate = require 'stage5_ops.automation.open_work.scripts.gate'
+local WorkRuns = require 'stage5_ops.automation.open_work.scripts.work_runs'
 
 local task, delayed = unpack(KEYS, 8, 9)
 -- The step's createdAt, unresolved, stepRound and stepWakes are given as the caller read them.
@@ -23,35 +22,14 @@ local outcome, reason, error_text = unpack(ARGV, 8, 10)
 local new_fields = { unpack(ARGV, 11) } -- field, value, ...
 local OPEN_AGAIN = 30000
 
--- Returns the step if it is a run of a job with `once`; else a false value.
-local function read_step_with_once()
+-- Returns the answer if a step with this piece of work (JSON) must not run.
+local function refusal_of(piece)
   local step = Status.read(id, task, nil, { 'job', 'jobParams', 'workflow', 'inLineSince' })
-  return step.job and hmget(space .. 'work:' .. step.job, 'once')
-    and hmget(space .. 'workflow:' .. step.workflow, 'job') ~= step.job and step
-end
-
--- Returns when the outermost run around a workflow was created.
-local function asked_at(workflow)
-  local created, parent = hmget(space .. 'workflow:' .. workflow, 'createdAt', 'parent')
-  local outer = parent and hmget(space .. 'task:' .. parent, 'workflow')
-  return outer and asked_at(outer) or created
-end
-
--- Returns the answer if such a step must not run. Its own earlier success counts like that of any other run.
-local function refusal_of(step)
-  local found = Once.obstacle(step.job, step.jobParams, nil, asked_at(step.workflow))
-  -- A step that gets an approval late is resolved a second time.
-  if not found or found.state == 'running' and found.run == 'task:' .. id then
-    return nil
-  elseif step.inLineSince then
+  local refusal = WorkGate.admit_step('task:' .. id, step.workflow, cjson.decode(piece))
+  if refusal and refusal ~= 'STALE_STATE' and step.inLineSince then
     RunOrder.step_aside(step)
   end
-  if found.is_unlisted then
-    -- Only listed work can be closed.
-    WorkRecords.put_open(step.job, found.work, { reason = 'unknown', kind = 'job', schedule = '', params = step.jobParams,
-      plannedAt = created_at, createdAt = created_at, since = Time.stamp, failedAt = Time.stamp, failures = 0 })
-  end
-  return { 'CONFLICT', Once.reason(found) }
+  return refusal
 end
 
 local its_created_at, its_wakes, attempt, watches = hmget(task, 'createdAt', 'stepWakes', 'attempt', 'watches')
@@ -63,8 +41,8 @@ redis.call('HDEL', task, 'waiting', 'waitingIds')
 if new_fields[1] then
   redis.call('HSET', task, unpack(new_fields))
 end
-local with_once = outcome == 'run' and read_step_with_once()
-local refusal = with_once and refusal_of(with_once)
+local piece = outcome == 'run' and hmget(task, 'piece')
+local refusal = piece and refusal_of(piece)
 if refusal then
   return refusal
 elseif Status.final[outcome] then
@@ -87,9 +65,9 @@ elseif outcome ~= 'soon' then
   if watches then
     Watches.wake(id, task, watches)
   end
-  if with_once then
+  if piece then
     -- From now on it is in progress, also while it waits for an approval or an agent.
-    OpenWork.on_create(with_once)
+    WorkRuns.begin('task:' .. id, piece)
   end
   if is_behind then
     Queue.check_later(id, Queue.RECHECK_MS)

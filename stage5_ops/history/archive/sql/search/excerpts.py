@@ -53,7 +53,7 @@ def _tail(head: bytes, size: int, read: Callable[[int, int], bytes], encoding: s
 def _decoded(data: bytes, encoding: str) -> str:
     try:
         text = data.decode(encoding, "replace")
-    except (LookupError, UnicodeError):
+    except LookupError, UnicodeError:
         text = data.decode(errors="replace")
     return without_surrogates(text)
 

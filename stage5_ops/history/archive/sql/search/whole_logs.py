@@ -55,7 +55,7 @@ def _decoded_pieces(size: int, read: ReadRange, encoding: str) -> Iterator[str]:
         try:
             decoder = decoder or _decoder(encoding, data)
             text = decoder.decode(data, end == size)
-        except (LookupError, UnicodeError):
+        except LookupError, UnicodeError:
             decoder = _decoder("utf-8", data)
             text = decoder.decode(data, end == size)
         yield text if encoding == "utf-8" else without_surrogates(text)

@@ -21,7 +21,7 @@ HERE, INSTALLED = Path(__file__).parent, Path(sys.prefix) / "oidc-provider"
 def install() -> None:
     """Install the locked packages into the virtual environment, unless they are there."""
     if not shutil.which("npm"):
-        raise MissingServer("oidc-provider needs Node.js 18 or newer; run apt install npm")
+        raise MissingServer("oidc-provider needs Node.js 26 or newer, with npm")
     INSTALLED.mkdir(exist_ok=True)
     ready = INSTALLED / "ready"
     with (HERE / "package-lock.json").open() as file:

@@ -61,7 +61,7 @@ def test_new_runs_appear_in_the_list_and_arrow_keys_reach_them(page: Page, backe
     page.open("/jobs")
     page.shows("#pulse", "live")
     first, _ = play(backend, "report", "+-", day="today")
-    page.shows(".last", "Failed")
+    page.shows(".last", "1 missing")
     page.type("tbody th a", Keys.TAB)
     page.press(Keys.ARROW_LEFT)
     page.press(Keys.ENTER)

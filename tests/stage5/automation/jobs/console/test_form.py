@@ -45,12 +45,8 @@ def test_a_form_that_is_sent_twice_starts_one_run(guarded: ConsoleApp, tokens: T
     theirs.log_in(tokens.admin)
     assert send(mine).headers["Location"] == send(mine).headers["Location"]
     assert len(params_of_runs(backend)) == 1
-    assert "Under way in #1" in send(theirs).text
-    for other in (
-        send(theirs, confirmed="yes"),
-        send(mine, {"opened": "2.5"}, confirmed="yes"),
-        send(mine, {"param-rows": "8"}),
-    ):
+    # Nothing else starts this report, so people may repeat it.
+    for other in (send(theirs), send(mine, {"opened": "2.5"}), send(mine, {"param-rows": "8"})):
         assert other.status == 303
     assert len(params_of_runs(backend)) == 4
 

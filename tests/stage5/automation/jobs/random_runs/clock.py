@@ -22,9 +22,14 @@ class MovedClock(SystemClock):
     def __init__(self, redis: Redis) -> None:
         self._redis = redis
         redis.set(KEY, 1000 * parse_time("2027-03-01T00:00Z"))
+        if "register_script" in vars(redis):
+            # An earlier clock has prepared this client, and its scripts.
+            return
         register = redis.register_script
         vars(redis)["register_script"] = cache(lambda text: register(text.replace("redis.call('TIME')", _TICK)))
         redis.set_response_callback("TIME", self._as_redis_time)
+        # That saves a round trip, except in a pipeline.
+        vars(redis)["time"] = self._as_redis_time
 
     def time(self) -> float:
         return int(str(self._redis.get(KEY))) / 1000

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from common.domain.errors import AlreadyDone
 from tests.stage5.automation.jobs.references.conftest import System
 
 pytestmark = pytest.mark.long
@@ -66,7 +67,8 @@ def test_other_regions_and_days_do_not_wait(system: System, kind: str) -> None:
     put(system, kind, params=REGION | {"day": {"type": "date", "default": "today"}})
     system.leader.all_due("01:00")
     others = {by_hand(system, region="us", day="2027-03-01"), by_hand(system, day="2027-02-01")}
-    by_hand(system, day="2027-03-01", region="eu")
+    with pytest.raises(AlreadyDone):
+        by_hand(system, day="2027-03-01", region="eu")
     assert ready(system) == {FIRST, *others}
 
 

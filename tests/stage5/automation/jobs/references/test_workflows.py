@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from common.domain.errors import InvalidJob, InvalidWorkflow
+from common.domain.errors import AlreadyDone, InvalidJob, InvalidWorkflow
 from common.domain.status import Answer
 from common.features.stage5.jobs.job_run import JobRun
 from common.features.workflows.workflow import Workflow
@@ -74,7 +74,8 @@ def test_in_a_schedules_workflow_it_counts_from_the_nominal_time(system: System)
     run_id = "sales.20270301T010000Z"
     assert system.run_of(f"{run_id}.a") == JobRun("report", 1, {"day": "2027-02-27", "region": "eu"}, "schedule:sales")
     assert system.task(f"{run_id}.a").spec.tags == {"schedule": "sales", "workflow": run_id}
-    assert system.service.repeat_workflow(run_id, "bob")
+    with pytest.raises(AlreadyDone, match="is doing this work"):
+        system.service.repeat_workflow(run_id, "bob")
     with pytest.raises(InvalidJob, match="schedule 'sales'"):
         system.jobs.delete_job("report", "ann")
 

@@ -55,7 +55,7 @@ def test_a_day_can_be_done_by_hand_closed_or_done_twice(month: June) -> None:
 
     month.operations.close_work("pay", [month.work("pay", 2)[0]["workId"]], "paid at the bank", ANN)
     month.succeed("pay", 3)
-    month.finish(month.run("pay", day=june(3)))
+    month.finish(month.again("pay", day=june(3)))
 
     assert month.row("pay") == ["done", "closed", "done-twice"]
     assert [month.runs("pay", day) for day in (1, 2, 3)] == [["pay#2", "pay#1"], ["pay#3"], ["pay#5", "pay#4"]]
@@ -64,15 +64,16 @@ def test_a_day_can_be_done_by_hand_closed_or_done_twice(month: June) -> None:
     assert (closing["by"], closing["note"]) == (ANN, "paid at the bank")
 
 
-def test_a_run_with_yesterday_is_under_the_day_that_it_does_and_so_are_its_followers(month: June) -> None:
+def test_a_run_with_yesterday_is_under_the_day_that_it_does_and_so_are_followers_without_their_own(month: June) -> None:
     month.nightly("pay", params=YESTERDAY)
     month.follower("same", "pay", SAME_DAY, params=DAY)
     month.follower("undated", "same", {}, repair="all")
     month.follower("own-date", "pay", {}, params=DAY)
     month.succeed("pay", 3)
 
-    for job_id in ("pay", "same", "undated", "own-date"):
-        assert [cell["state"] for cell in month.cells(job_id)] == ["no-record", "done", "no-record"], job_id
+    for job_id in ("pay", "same", "undated"):
+        assert month.row(job_id) == ["no-record not-recorded", "done", "not-due later"], job_id
+    assert month.row("own-date", 4)[-1] == "done"
 
 
 def test_a_run_without_a_date_is_under_the_day_of_its_time_in_the_zone_of_its_schedule(month: June) -> None:
@@ -98,9 +99,13 @@ def test_a_job_with_many_times_a_day_has_one_cell_with_a_count(month: June) -> N
             month.succeed(name, 1, 2, hour=hour)
         month.finish(month.fire(name, june(2), hour=3), ok=False)
 
-    for name in ("sum", "mail", "export"):
-        cells = [(cell["state"], cell["count"], cell["notDone"]) for cell in month.cells(name, 2)]
-        assert cells == [("done", 2, 0), ("open", 3, 1)], name
+    def cells(name: str) -> list[tuple[str, int, int]]:
+        return [(cell["state"], cell["count"], cell["notDone"]) for cell in month.cells(name, 2)]
+
+    assert cells("export") == [("done", 2, 0), ("open", 3, 1)]
+    # All times of a day do the same work, and the newest run decides.
+    assert cells("sum") == [("done", 2, 0), ("open", 1, 1)]
+    assert cells("mail") == [("done", 2, 0), ("done", 2, 0)]
 
 
 def test_each_schedule_of_a_job_has_its_own_work_in_the_cell(month: June) -> None:
@@ -135,6 +140,31 @@ def test_a_follower_waits_for_its_leader_and_owes_a_closed_day_itself(month: Jun
     assert month.row("mail") == ["done", "open not-started", "running waiting"]
 
 
+def test_a_failed_repeat_opens_the_day_again(month: June) -> None:
+    month.nightly("pay", params=DAY)
+    month.succeed("pay", 1)
+    month.finish(month.again("pay", day=june(1)), ok=False)
+
+    assert month.row("pay", 1) == ["open failed"]
+    assert month.runs("pay", 1) == ["pay#2", "pay#1"]
+
+
+def test_a_failed_manual_run_that_nobody_owes_is_not_shown(month: June) -> None:
+    month.nightly("pay", params=DAY)
+    month.finish(month.run("pay", day=june(1)), ok=False)
+
+    assert month.row("pay", 1) == ["no-record not-recorded"]
+
+
+def test_open_work_before_the_table_is_counted_once(month: June) -> None:
+    month.nightly("pay", params=DAY)
+    for day in ("2026-05-10", "2026-05-18", "2026-05-20", "2026-05-21", june(3)):
+        month.fail("pay", day)
+
+    assert [row["olderNotDone"] for row in month.table(3)["jobs"]] == [3]
+    assert [row["olderNotDone"] for row in month.days.day_table("2026-05-25")["jobs"]] == [1]
+
+
 def test_the_plan_for_ticked_cells_has_exactly_their_work(month: June) -> None:
     month.nightly("pay", params=DAY)
     month.nightly("other", params=DAY)
@@ -163,8 +193,9 @@ def test_a_day_lists_its_runs_that_have_left_redis(
     monkeypatch.setattr("tests.stage5.console.conftest.TaskStore", partial(ArchivedStore, archive=local_archive))
     month = June(redis)
     month.nightly("pay", params=DAY)
-    for _ in range(4):
-        month.finish(month.run("pay", day=june(1)))
+    month.finish(month.run("pay", day=june(1)))
+    for _ in range(3):
+        month.finish(month.again("pay", day=june(1)))
     before = month.table(), month.work("pay", 1)
 
     Mover(month.store, local_archive, "m1", HASH_LEAVES).settle()

@@ -1,16 +1,13 @@
 """A day without a record must not look done, or not due, unless dts knows that."""
 
-import json
-
 import pytest
 
 from stage5_ops.automation.calendars.operations import StoreCalendars
-from stage5_ops.automation.gaps.restore import mark_unknown_days
-from stage5_ops.automation.gaps.services import LeftOutScan
+from stage5_ops.automation.open_work.restore import mark_unknown_days
 from tests.stage5.automation.jobs.flows.stepped import ANN
+from tests.stage5.automation.jobs.random_runs.clock import HOUR, MovedClock
 from tests.stage5.automation.open_work.days.june import MAY, YESTERDAY, June, june
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, SAME_DAY
-from tests.support.migrations import migrate
 
 pytestmark = pytest.mark.long
 
@@ -31,12 +28,8 @@ def test_two_nights_without_a_scheduler_are_open_before_and_after_it_returns(mon
     assert month.row("remind")[1:] == ["not-due no-catch-up"] * 2
     assert [(cell["notDone"], cell["repairable"]) for cell in month.cells("export")[1:]] == [(24, False)] * 2
 
-    assert [work["count"] for work in month.work("export", 2)] == [24]
-
     month.finish(month.run("pay", day=june(3)))
     month.miss("pay", june(2), june(3))
-    assert month.row("pay") == ["done", "open missed", "done"]
-    LeftOutScan(month.store).step()
     assert month.row("pay") == ["done", "open missed", "done"]
     assert month.cells("pay")[1]["repairable"]
 
@@ -57,15 +50,24 @@ def test_the_days_since_a_backup_are_unknown_during_the_hold_and_after_it(month:
     assert month.cells("pay", 2)[1]["repairable"]
 
 
-def test_a_paused_job_owes_its_days_but_a_repair_takes_them_only_after_the_pause(month: June) -> None:
+def test_the_days_of_a_paused_job_are_open_during_the_pause(month: June, clock: MovedClock) -> None:
     month.nightly("pay", params=DAY)
-    month.leave_out("pay", june(1))
-    assert (month.row("pay", 1), month.cells("pay", 1)[0]["repairable"]) == (["open paused"], False)
+    month.pauses.pause_jobs(["pay"], "upgrade", ANN)
+    clock.advance(HOUR)
+    month.fire("pay", june(4))
 
-    month.pauses.resume_jobs(["pay"], "", ANN)
-    LeftOutScan(month.store).step()
+    (work,) = month.work("pay", 4)
+    assert (work["state"], work["reason"], work["pauseReason"]) == ("open", "paused", "upgrade")
 
-    assert (month.row("pay", 1), month.cells("pay", 1)[0]["repairable"]) == (["open paused"], True)
+
+def test_a_time_is_overdue_only_after_its_jitter(month: June, clock: MovedClock) -> None:
+    month.nightly("pay", params=DAY, schedule=NIGHTLY | {"jitter": HOUR})
+    assert month.row("pay", 4)[-1] == "not-due later"
+    clock.advance(HOUR)
+    assert month.row("pay", 4)[-1] == "running waiting"
+    clock.advance(HOUR)
+    assert month.row("pay", 4)[-1] == "open overdue"
+    assert month.table()["needAttention"] == 1
 
 
 def test_a_run_that_waits_for_its_turn_counts_as_running(month: June) -> None:
@@ -95,46 +97,22 @@ def test_the_days_of_a_paused_schedule_are_not_due(month: June) -> None:
     assert month.days.day_work("pay", "2099-06-01")[0]["reason"] == "schedule-paused"
 
 
-def test_dts_has_no_record_from_before_a_job_existed(month: June) -> None:
+def test_a_follower_waits_only_for_days_that_became_open_after_it_was_created(month: June) -> None:
+    month.backdates = False
     month.nightly("pay", params=DAY)
-    month.follower("mail", "pay", SAME_DAY, params=DAY)
     month.fail("pay", june(2))
-    month.backdate("pay", f"{june(2)}T01:00:00.000Z")
-    month.backdate("mail", f"{june(3)}T01:00:00.000Z")
-    assert month.row("pay", 2) == ["no-record before-job", "open failed"]
-    assert month.row("mail", 2) == ["no-record before-job"] * 2
+    month.follower("mail", "pay", SAME_DAY, params=DAY)
+    month.fail("pay", june(3))
+
+    assert month.row("pay") == ["no-record before-job", "open failed", "open failed"]
+    assert month.row("mail") == ["no-record before-job", "no-record before-job", "open leader"]
 
 
 def test_a_job_that_has_lost_records_says_so_and_keeps_its_open_days(month: June) -> None:
-    month.nightly("export", task=READS_TIME, schedule=NIGHTLY | {"catchUp": "none"})
-    month.succeed("export", 1)
-    month.fail("export", june(2))
-    (oldest,) = month.redis.zrange("work:export:settled", 0, -1)
-    done_at = month.redis.zscore("work:export:settled", oldest)
-    assert done_at
-    month.redis.zadd("work:export:settled", {f"done:u{number}": done_at for number in range(399)})
+    month.nightly("pay", params=DAY)
+    month.fail("pay", june(2))
+    month.succeed("pay", 3)
 
-    month.succeed("export", 3)
+    month.redis.hset("work:pay", "horizon", june(2))
 
-    assert month.row("export") == ["no-record dropped", "open failed", "done"]
-
-
-def test_the_records_of_an_earlier_release_appear_after_the_migration(month: June) -> None:
-    month.nightly("pay", params=YESTERDAY, schedule=NIGHTLY | {"catchUp": "none"})
-    month.succeed("pay", 2)
-    month.finish(month.run("pay", day=june(2)))
-    month.fail("pay", june(4))
-    for field, text in month.redis.hgetall("work:pay").items():
-        record = json.loads(text) if str(field).startswith(("done:", "open:")) else {}
-        kept = ["run", "number", "began"] if "began" in record else record.keys() - {"reason", "isDue"}
-        if record:
-            month.redis.hset("work:pay", field, json.dumps({name: record[name] for name in kept}))
-    month.redis.hdel("work:pay", "daysSince", "rules:job")
-    month.redis.delete("works:dated", "works:schedules")
-    month.redis.hset("works:dated", "deleted", "")
-    month.redis.hset(month.keys.restore_hold, mapping={"since": MAY, "backupAt": MAY})
-
-    migrate(month.store)
-
-    assert month.table()["total"] == 1
-    assert month.row("pay", 4) == ["done", "done", "open failed", "no-record not-recorded"]
+    assert month.row("pay") == ["no-record dropped", "open failed", "done"]

@@ -45,7 +45,8 @@ def test_a_job_has_a_row_while_a_schedule_asks_for_its_days(month: June) -> None
     month.nightly("sync")
     assert month.names() == []
     month.jobs.delete_job("pay", ROOT, admin=True)
-    assert not month.redis.exists("works:dated", "works:schedules")
+    assert month.names(job_id="pay") == []
+    assert not month.redis.exists("works:dated")
 
 
 def test_a_team_and_a_runner_see_only_their_jobs(month: June) -> None:

@@ -63,7 +63,9 @@ def test_a_manual_run_is_in_the_row_whose_work_it_did_or_else_in_its_own(month: 
     month.fail("eu", june(1))
     month.finish(month.run("pay", day=june(1), region="eu", batch=50))
 
-    assert states(month, "pay") == {"eu": ["failed"], "us": ["done"], "*": ["done"]}
+    assert states(month, "pay") == {"eu": ["unknown"], "us": ["done"], "*": ["done"]}
+    (doubtful,) = month.days.day_work("pay", june(1), schedule_id="eu")
+    assert [(each["run"]["name"], each["params"]) for each in doubtful["otherSuccesses"]] == [("pay#3", {"batch": 50})]
     (other,) = month.days.day_work("pay", june(1), schedule_id="*")
     assert other["params"]["batch"] == 50
 
@@ -92,7 +94,7 @@ def test_the_work_of_a_changed_renamed_or_removed_schedule_stays_in_the_table(mo
     assert month.cells("pay", 1)[0]["notDone"] == 3
 
 
-def test_schedules_with_equal_values_have_the_days_that_they_ask_for(month: June) -> None:
+def test_schedules_with_equal_values_share_a_row(month: June) -> None:
     month.put_job({"jobId": "pay", "params": DAY, "task": {"content": "./pay"}})
     add_schedule(month, "daily", {})
     add_schedule(month, "again-on-mondays", {}, cron="0 14 * * 1")
@@ -100,8 +102,8 @@ def test_schedules_with_equal_values_have_the_days_that_they_ask_for(month: June
     month.succeed("again-on-mondays", 1, hour=14)
     month.finish(month.run("pay", day=june(2)))
 
-    assert [row["params"] for row in month.table()["jobs"][0]["schedules"]] == [{}, {}]
-    assert states(month, "pay", 2) == {"again-on-mondays": ["done-twice", "no-time"], "daily": ["done-twice", "done"]}
+    assert states(month, "pay") == {}
+    assert month.row("pay", 2) == ["done", "done"]
 
 
 def test_a_follower_has_the_rows_whose_values_it_takes(month: June) -> None:
@@ -132,7 +134,7 @@ def test_a_follower_does_not_wait_for_a_region_that_it_has_done_after_a_manual_r
         pieces = [(work["state"], work["params"]["region"], work.get("waitsFor")) for work in month.work(follower, 1)]
         assert pieces == [("open", "us", leader), ("done", "eu", None)]
 
-    (unpaid,) = [work["workId"] for work in month.open() if work["params"]["region"] == "us"]
+    (unpaid,) = [work["workId"] for work in month.work("pay", 1) if work["params"]["region"] == "us"]
     closing = StoreClosing.on(month.service)
     (unsent,) = closing.close_work("pay", [unpaid], "the bank has paid it", ANN)["undone"]
     closing.close_work("mail", [unsent["workId"]], "the bank has sent it", ANN)

@@ -32,10 +32,10 @@ class Postgres:
     def create(self) -> None:
         self._run("initdb", "--username", ADMIN, "--auth=trust", "--encoding=UTF8", "--locale=C", "--no-sync")
 
-    def copy(self, primary: "Postgres") -> None:
+    def copy(self, primary: Postgres) -> None:
         self._run("pg_basebackup", "--dbname", primary.url, "--checkpoint=fast", "--no-sync")
 
-    def follow(self, primary: "Postgres") -> None:
+    def follow(self, primary: Postgres) -> None:
         """Start as a standby of that server."""
         (self._data / "standby.signal").touch()
         self.start(f"primary_conninfo={primary.url}")

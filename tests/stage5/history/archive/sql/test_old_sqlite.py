@@ -3,8 +3,10 @@
 import os
 import subprocess
 import sys
+from importlib import import_module
 from pathlib import Path
 
+import psutil
 import pytest
 
 from dts_tools.lab.errors import MissingServer
@@ -12,12 +14,15 @@ from tests.support.needs import skip_or_fail
 
 LIBRARY = Path.home() / ".cache/dts/sqlite-3.34/lib"
 TESTS = ("tests/stage5/history/archive/sql", "tests/stage5/history/log_search/test_text_search.py")
-# Python's module names functions of a newer SQLite, which dts never calls.
-LOAD = "import os, sys; sys.setdlopenflags(os.RTLD_LAZY); import sqlite3; assert sqlite3.sqlite_version == '3.34.0'"
+LOAD = "import sqlite3, sys; assert sqlite3.sqlite_version == '3.34.0'"
 
 
 def python(code: str, *words: str) -> subprocess.CompletedProcess[str]:
-    environment = {"PATH": os.environ["PATH"], "LD_LIBRARY_PATH": str(LIBRARY), "PYTHONDONTWRITEBYTECODE": "1"}
+    # Python's module also names two functions of a newer SQLite, which dts never calls. Its own library has those.
+    import_module("sqlite3")
+    own = [part.path for part in psutil.Process().memory_maps() if "libsqlite3" in part.path]
+    libraries = ":".join([str(LIBRARY / "libsqlite3.so.0"), *own])
+    environment = {"PATH": os.environ["PATH"], "LD_PRELOAD": libraries, "PYTHONDONTWRITEBYTECODE": "1"}
     command, root = [sys.executable, "-c", code, *words], Path(__file__).parents[5]
     return subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True, check=False)
 

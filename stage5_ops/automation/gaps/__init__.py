@@ -1,1 +1,0 @@
-"""Finds the days that got no run, and records them as open work (docs/repair.md)."""

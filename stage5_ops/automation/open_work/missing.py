@@ -1,0 +1,25 @@
+"""Counts missing runs. One missing run is one piece of open work, with any reason."""
+
+from collections.abc import Sequence
+
+from common.features.stage5.teams.scope import scope
+from common.store.tasks import TaskStore
+from stage5_ops.automation.open_work.store import OpenWorkStore
+
+
+def count_missing(store: TaskStore, patterns: Sequence[str] | None) -> dict[str, int]:
+    """Return the counts of the caller's jobs, and schedules without a job, that lack any run.
+
+    `patterns` are those of a runner's jobs. Raises Unavailable.
+    """
+    work = OpenWorkStore(store, scope())
+    job_ids = work.job_ids(all_reasons=True)
+    if patterns is not None:
+        job_ids = work.jobs_matching(patterns, job_ids)
+    return dict(zip(job_ids, work.open_counts(job_ids, all_reasons=True), strict=True))
+
+
+def without_days(store: TaskStore, job_ids: Sequence[str]) -> list[str]:
+    """Return those of the jobs that have no row in the table of days. Raises Unavailable."""
+    dated = set(OpenWorkStore(store).dated_job_ids())
+    return [job_id for job_id in job_ids if job_id not in dated]

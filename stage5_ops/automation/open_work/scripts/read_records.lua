@@ -1,0 +1,13 @@
+-- read_records: returns some records. Writes nothing.
+-- Returns for each {the record, one of its unfinished runs}, both as JSON or ''
+local Records = require 'stage5_ops.automation.open_work.scripts.records'
+
+-- The arguments are pairs of the ids of a job and of its work.
+local rows = {}
+for at = 3, #ARGV, 2 do
+  local job, id = ARGV[at], ARGV[at + 1]
+  local name = Records.running(job, id)[1]
+  local text = redis.call('HGET', Records.key_of(job, 'records'), id)
+  table.insert(rows, { text or '', name and cjson.encode(Records.run_named(name)) or '' })
+end
+return rows
