@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from common.domain.errors import InvalidSchedule, InvalidTask, InvalidWorkflow
-from common.domain.task import Submission
+from common.domain.task import Submission, TaskSpec
 from common.features.admission.admit import admit
 from common.features.admission.refusal import is_change, refuse, refused
 from common.features.admission.work import Way, Work
@@ -25,7 +25,7 @@ def admit_schedule(store: TaskStore, schedule_id: str, schedule: Schedule) -> No
     """Call `admit` for a schedule that is about to be stored."""
     project = read_project_of(store.redis, store.keys, schedule_id)
     workflow, features = schedule.workflow, [JOBS] if schedule.jobs else []
-    tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
+    tasks = _tasks_of(schedule)
     around = (schedule, workflow) if workflow else (schedule,)
     work = Work(Way.DEFINE, InvalidSchedule, tasks, around, schedule.job or "", features, project=project)
     admit(store, replace(work, is_stored=lambda: not _changes_stored(store, schedule_id, schedule)))
@@ -71,6 +71,13 @@ def scheduled_run(
 def _may_read_time(schedule: Schedule) -> bool:
     """Return whether each time of a schedule may be work of its own. Otherwise only its last run counts."""
     workflow = schedule.workflow
-    tasks = list(workflow.tasks.values()) if workflow else [schedule.task] if schedule.task else []
+    tasks = _tasks_of(schedule)
     has_files = schedule.files or (workflow and workflow.files) or any(task.files for task in tasks)
     return bool(has_files) or any(SCHEDULED_AT in f"{task.content}{task.args}{task.http}" for task in tasks)
+
+
+def _tasks_of(schedule: Schedule) -> list[TaskSpec]:
+    """Return the tasks that it defines itself. One that names a job has none."""
+    if schedule.workflow:
+        return list(schedule.workflow.tasks.values())
+    return [schedule.task] if schedule.task else []

@@ -102,7 +102,10 @@ def renewed_piece_field(rule: Rule, ref: RunRef, run: StoredRun) -> str:
     is_scheduled = run.job_started_by.startswith("schedule:") or not run.job_id
     is_inner = StoredTask(run.fields).workflow_id or run.fields.get(StoredWorkflow.parent.name)
     is_owed = stored.get("isOwed") if stored else is_scheduled and not is_inner
-    return json.dumps(piece.document() | ({"isOwed": True} if is_owed else {})) if piece else ""
+    if not piece:
+        return ""
+    flags = {"isOwed": True} if is_owed else {}
+    return json.dumps(piece.document() | flags)
 
 
 def _with_workflows(store: TaskStore, refs: Sequence[RunRef]) -> dict[RunRef, StoredRun]:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Any
+from typing import Any, Literal
 
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.runs import SCHEDULED_AT
@@ -82,6 +82,7 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
     # A follower with changing values has those to tell its runs apart.
     needs_time = mode == "all" and not (days or step_days) and (steps.reads_time or not passed)
     is_daily = not leader and (_has_one_time_a_day(schedules, sources.now) if schedules else old.unit != "time")
+    unit: Literal["day", "time"] = "day" if is_daily else "time"
     leaders = [of_leader.job_id, *of_leader.sources] if of_leader else []
     return Rule(
         job_id=old.job_id,
@@ -96,7 +97,7 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
         passed=tuple(passed),
         keys=tuple(sorted(keys.difference(days, old.days if mode != "once" else ()))),
         step_days=tuple(step_days),
-        unit=("day" if is_daily else "time") if needs_time else "",
+        unit=unit if needs_time else "",
         timezone=(definition.get("timezone") or "") if old.kind == "job" else "",
         schedules=tuple(schedules),
         leader=leader,
