@@ -14,6 +14,23 @@ start_fence()
 print("waiting", flush=True)
 threading.Event().wait(60)
 """
+STOPPED_AT_ONCE = """
+import os, signal, threading
+from stage1_mvp.agent.safety.fence import Fence
+
+def stop_while_the_agent_is_forked():
+    fence = Fence()
+    os.kill(os.getpid(), signal.SIGTERM)
+    code = fence.run()
+    if not isinstance(code, int):
+        threading.Event().wait(20)
+        code = 0
+    os._exit(code)
+
+for _ in range(50):
+    pid = os.fork() or stop_while_the_agent_is_forked()
+    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 128 + signal.SIGTERM
+"""
 
 
 def test_an_action_that_is_set_after_the_death_of_the_fence_is_still_called() -> None:
@@ -34,3 +51,7 @@ def test_an_agent_that_still_waits_for_its_first_boot_ends_with_its_fence() -> N
         fence.kill()
         # The pipe closes when the agent has ended.
         fence.communicate(timeout=30)
+
+
+def test_a_stop_signal_is_not_lost_while_the_fence_forks_its_agent() -> None:
+    assert subprocess.run([sys.executable, "-c", STOPPED_AT_ONCE], timeout=60, check=False).returncode == 0

@@ -164,9 +164,12 @@ class Fence:
         The call returns in both processes, each with its own end of the pair.
         """
         fence_end, agent_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        # The fork begins with the fence's handlers, which would swallow a signal. So signals wait until it has its own.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, HANDLED_SIGNALS)
         self._agent_pid = os.fork()
         is_parent = self._agent_pid != 0
         if is_parent:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
             agent_end.close()
             return fence_end
         fence_end.close()
@@ -177,6 +180,7 @@ class Fence:
         signal.set_wakeup_fd(-1)
         for number, handler in self._original_handlers.items():
             signal.signal(number, handler)
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         os.close(self._signal_reader)
         os.close(self._signal_writer)
         return agent_end
