@@ -102,10 +102,10 @@ class HandlerCheck:
 
     def _has_rollback(self, task_id: str, task: StoredTask, cause: str) -> bool:
         """Return False only if the task `cause` is in Redis, and does not undo this one."""
-        when, undoes = self._lookup(f"task:{cause}", "when", "undoes")
+        when, undoes, is_stub = self._lookup(f"task:{cause}", "when", "undoes", "stub")
         # In runs of older releases, a rollback may not name its steps.
         is_named = _step_of(task_id, task) in undoes.split() if undoes else when == "failure"
-        return cause not in self._steps or is_named
+        return cause not in self._steps or bool(is_stub) or is_named
 
     def _is_reused(self, task_id: str) -> bool:
         return self._lookup(f"task:{task_id}", "step")[0].startswith('{"kind":"reuse"')

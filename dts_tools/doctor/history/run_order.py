@@ -76,14 +76,18 @@ class RunOrderCheck:
         for key, periods in self._periods.items():
             fields = ("job", "jobNumber", "jobParams", "inLine", "inLineSince", "workflow", "machine")
             job, number, params, line, since, is_step, machine = self._lookup(key, *fields)
+            owner = self._outermost(key)
+            if not (since and owner):
+                # It has left Redis during the check, and its stub does not say in which line it was.
+                continue
             in_line = (period for period in _merged(periods) if period.opened >= to_seconds_or_zero(since))
             run = key.partition(":")[2]
             if line:
                 # The parameters are compared here too, so that a wrong choice of the line is found.
                 name = (job, params) if job else (line,)
-                lines[name] += [_Turn(period, 0, run, self._outermost(key)) for period in in_line]
+                lines[name] += [_Turn(period, 0, run, owner) for period in in_line]
             elif machine:
-                lines[job,] += [_Turn(period, 0, run, self._outermost(key)) for period in in_line]
+                lines[job,] += [_Turn(period, 0, run, owner) for period in in_line]
             elif job and (is_step or number.isdecimal()):
                 # A step joins the line only when it could start, so its number says nothing about its position.
                 lines[job,] += [_Turn(period, 0 if is_step else int(number), run, run) for period in in_line]
@@ -103,8 +107,10 @@ class RunOrderCheck:
                     yield Violation(I46, start.task_id, seen)
 
     def _outermost(self, key: str) -> str:
-        """Return the key of the outermost run around a task or workflow, or else its own."""
-        workflow, parent = self._lookup(key, "workflow", "parent")
+        """Return the key of the outermost run around a task or workflow, or else its own; '' if one is a stub."""
+        workflow, parent, is_stub = self._lookup(key, "workflow", "parent", "stub")
+        if is_stub:
+            return ""
         if workflow:
             return self._outermost(f"workflow:{workflow}")
         return self._outermost(f"task:{parent}") if parent else key

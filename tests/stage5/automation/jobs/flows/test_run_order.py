@@ -11,6 +11,8 @@ from common.domain.result import Reason, failure
 from common.domain.status import Answer
 from dts_tools.cli.approval_notes import ApprovalNotes
 from dts_tools.cli.connection import TaskConnection
+from dts_tools.doctor.history.reader import TaskRecordsReader
+from dts_tools.doctor.history.run_order import RunOrderCheck
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.jobs.mistakes import mistakes_in
 from stage5_ops.automation.jobs.model import Job
@@ -185,6 +187,23 @@ def test_the_checker_finds_single_commands_that_overlap(flows: Flows) -> None:
         flows.redis.hset(flows.keys.task(run), "inLineSince", "2000-01-01T00:00:00.000Z")
     next_millisecond(flows.redis)
     assert {violation[:3] for violation in flows.violations()} == {"I45"}
+
+
+def test_the_checker_puts_no_runs_in_one_line_that_leave_the_store_during_the_check(flows: Flows) -> None:
+    job = {"jobId": "pay", "params": {"region": {"default": "eu"}}, "task": {"content": "true"}}
+    flows.put_job(job | {"schedule": {"cron": "0 2 1 1 *"}})
+    runs = [flows.run("pay", region=region) for region in ("eu", "us")]
+    for run in runs:
+        flows.backend.run(run)
+    next_millisecond(flows.redis)
+    reader = TaskRecordsReader(flows.redis, flows.keys)
+    check = RunOrderCheck(reader.fields, reader.now())
+    for life in reader.all():
+        check.note(life)
+    for run in runs:
+        # The stub that the archive leaves has the job and the number of a run, but not its line.
+        assert flows.redis.hdel(flows.keys.task(run), "inLine", "inLineSince", "jobParams") == 3
+    assert list(check.violations()) == []
 
 
 def test_runs_that_would_wait_for_each_other_end(flows: Flows) -> None:
