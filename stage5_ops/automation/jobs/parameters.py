@@ -2,8 +2,6 @@
 
 import re
 from collections.abc import Mapping
-from contextlib import suppress
-from datetime import date
 from typing import Annotated, Any, Literal, Self
 
 from pydantic import (
@@ -20,7 +18,9 @@ from pydantic.alias_generators import to_camel
 from common.domain.parsing.names import LabelName, LabelValue
 from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.domain.task_limits import JSON_TYPES
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, typed_value
+from common.features.stage5.jobs.parameter_values import Value, as_text, typed_value
+from common.features.stage5.jobs.period_spellings import period_advice
+from common.features.stage5.jobs.periods import LABELS, PERIOD_TYPES, SHIFT, WORDS, PeriodType, shift_of, type_of_label
 from common.text.decoding import is_unicode
 from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
@@ -43,7 +43,11 @@ _REQUIRED = phrase("job.required", "a parameter is required unless it has a defa
 _CHOICES = phrase("job.choices", "list its values, like `choices: [eu, us]`")
 _OF_OTHER_TOOLS = {"required": _REQUIRED} | dict.fromkeys(("options", "enum"), _CHOICES)
 EMPTY = phrase("param.empty", "must not be empty. The job can allow that with `allowEmpty: true` for this parameter")
-_DATE = "[0-9]{4}-[0-9]{2}-[0-9]{2}"
+_PERIODS = {
+    "hour": phrase("param.hour", "an hour like 2027-01-31T05:00Z, this-hour, last-hour or this-hour-3"),
+    "date": phrase("param.date", "a date like 2027-01-31, today, yesterday or today-3"),
+    "month": phrase("param.month", "a month like 2027-01, this-month, last-month or this-month-3"),
+}
 _AGENT = "[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
 Number = Annotated[
     float,
@@ -60,8 +64,8 @@ class Parameter(BaseModel):
 
     model_config = DOCUMENT_CONFIG
 
-    type: Literal["text", "integer", "number", "boolean", "choice", "date", "agent", "list"] = "text"
-    of: Literal["text", "integer", "number", "choice", "date", "agent"] = Field(
+    type: Literal["text", "integer", "number", "boolean", "choice", "hour", "date", "month", "agent", "list"] = "text"
+    of: Literal["text", "integer", "number", "choice", "hour", "date", "month", "agent"] = Field(
         "text", description="list: the type of its items"
     )
     title: str = Field("", max_length=100, description="shown in the form instead of its name")
@@ -151,6 +155,11 @@ class Parameter(BaseModel):
         return self.of if self.type == "list" else self.type
 
     @property
+    def period_type(self) -> PeriodType | None:
+        """Its kind if that is `hour`, `date` or `month`."""
+        return next((period_type for period_type in PERIOD_TYPES if period_type == self.kind), None)
+
+    @property
     def item(self) -> Self:
         """For a list: the parameter that takes one of its items."""
         plain = {"default": None, "optional": False, "allow_empty": None, "title": "", "description": ""}
@@ -186,8 +195,8 @@ class Parameter(BaseModel):
             return self._range()
         if self.type == "boolean":
             return phrase("param.boolean", "true or false")
-        if self.type == "date":
-            return phrase("param.date", "a date like 2027-01-31, today or yesterday")
+        if self.period_type:
+            return _PERIODS[self.period_type]
         if self.type == "choice":
             more = ", ..." if len(self.choices) > 20 else ""
             return phrase("param.choice", "one of {}", ", ".join(self.choices[:20]) + more)
@@ -229,8 +238,8 @@ class Parameter(BaseModel):
             rules = {"minimum": self.min, "maximum": self.max}
         elif self.type == "choice":
             rules = {"enum": self.choices}
-        elif self.type == "date":
-            rules = {"anyOf": [{"format": "date", "pattern": f"^{_DATE}$"}, {"enum": list(RELATIVE_DAYS)}]}
+        elif self.period_type:
+            rules = {"anyOf": _period_schemas(self.period_type)}
         schema = {"type": JSON_TYPES.get(self.type, "string"), "x-type": self.type, **rules}
         schema |= {"title": self.title or None, "description": self.description or None, "default": self.default}
         if self.optional:
@@ -249,7 +258,10 @@ class Parameter(BaseModel):
         if self.type == "agent":
             # Its labels are checked when a run is admitted (agent_values.py).
             return bool(re.fullmatch(_AGENT, value))
-        return value in self.choices if self.type == "choice" else value in RELATIVE_DAYS or _is_date(value)
+        if self.type == "choice":
+            return value in self.choices
+        shift = shift_of(value)
+        return self.type == (shift.type if shift else type_of_label(value))
 
     def _list_problem(self, values: list[Any]) -> str:
         if len(values) > MAX_ITEMS:
@@ -286,6 +298,9 @@ class Parameter(BaseModel):
         if self.type in ("integer", "number") and None in (self.min, self.max) and _is_too_long(value):
             english = "takes {}, not {}, because the limit for numbers is ±{}. For long ids, give it `type: text`"
             return phrase("param.digits", english, self.takes, shown(value), str(MAX_INTEGER))
+        is_period_text = self.type in PERIOD_TYPES and isinstance(value, str)
+        if is_period_text and self.period_type and (advice := period_advice(self.period_type, str(value))):
+            return phrase("param.advised", "takes {}, not {}; {}", self.takes, shown(value), advice)
         return phrase("param.wrong", "takes {}, not {}", self.takes, shown(value))
 
     def _range(self) -> str:
@@ -324,7 +339,10 @@ def _is_too_long(value: object) -> bool:
     return isinstance(value, int | float) and abs(value) > MAX_INTEGER
 
 
-def _is_date(text: str) -> bool:
-    with suppress(ValueError):
-        return bool(re.fullmatch(_DATE, text) and date.fromisoformat(text))
-    return False
+def _period_schemas(period_type: PeriodType) -> list[dict[str, Any]]:
+    """Return the schemas of a label, of the two words, and of a shift."""
+    label = {"pattern": f"^{LABELS[period_type]}$"}
+    if period_type == "date":
+        label["format"] = "date"
+    current, previous = WORDS[period_type]
+    return [label, {"enum": [current, previous]}, {"pattern": f"^{current}{SHIFT}$"}]

@@ -5,12 +5,14 @@ Values go into the environment and into keyword arguments, never into the text o
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Any
 
 from pydantic_core import to_json
 
 from common.domain.task import Submission, TaskSpec
 from common.domain.task_limits import CALL, MAX_CONTENT
+from common.features.schedules.timetable import load_zone
 from common.features.stage5.fields import shortest
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.job_run import JobRun
@@ -24,7 +26,6 @@ from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask
 from stage5_ops.automation.jobs.parameter_uses import filled_fields, referred_by_functions
 from stage5_ops.automation.jobs.values import agent_labels, resolve_values, variable_of, without_late
-from stage5_ops.automation.open_work.rules.periods import DayCount, day_at
 
 _NO_NAME = TaskSpec.model_fields["name"].default
 
@@ -77,9 +78,10 @@ def build_run(revision: Revision, request: RunRequest) -> Submission | Workflow:
     """Return the task or workflow of a run, marked with its job in `job_run`. Raises InvalidParams."""
     job = revision.job
     default_zone = job.schedule.timezone if job.schedule else revision.day_zone
-    today = day_at(request.time, [DayCount(job.timezone or request.timezone or default_zone or "UTC")])
+    zone = load_zone(job.timezone or request.timezone or default_zone or "UTC")
+    time = datetime.fromtimestamp(request.time, zone.info)
     known = {name: parameter for name, parameter in job.params.items() if name not in request.late}
-    values = resolve_values(known, without_late(job.params, request.params, request.late), today, request.stored or ())
+    values = resolve_values(known, without_late(job.params, request.params, request.late), time, request.stored or ())
     run = JobRun(
         revision.job_id,
         revision.number,

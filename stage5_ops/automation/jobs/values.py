@@ -1,12 +1,13 @@
 """All parameters of a job together: checks the values of a run, and publishes what they may be."""
 
 from collections.abc import Collection, Mapping
-from datetime import date, timedelta
+from datetime import datetime
 from difflib import get_close_matches
 from typing import Any
 
 from common.features.stage5.jobs.parameter_names import variable_of as variable_of  # noqa: PLC0414
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, list_warning, read_value
+from common.features.stage5.jobs.parameter_values import Value, as_text, list_warning, read_value
+from common.features.stage5.jobs.periods import real_period
 from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
@@ -68,22 +69,20 @@ def message_of(problems: Mapping[str, str]) -> str:
 
 
 def resolve_values(
-    parameters: Parameters, given: Mapping[str, Any], today: date, stored: Collection[str] = ()
+    parameters: Parameters, given: Mapping[str, Any], time: datetime, stored: Collection[str] = ()
 ) -> dict[str, Value]:
-    """Return the value of each parameter, with defaults and real dates. Raises InvalidParams."""
+    """Return the value of each parameter, with defaults and real periods. Raises InvalidParams.
+
+    Words like `today` count from `time`, in its time zone.
+    """
     check_values(parameters, given, stored)
     values = {name: given.get(name, parameter.default) for name, parameter in parameters.items()}
     for name, value in values.items():
-        is_date = parameters[name].kind == "date"
         if parameters[name].type == "list":
-            values[name] = [_real_date(item, today) if is_date else item for item in value or ()]
-        elif is_date:
-            values[name] = _real_date(value, today)
+            values[name] = list(value or ())
+        if parameters[name].period_type:
+            values[name] = real_period(values[name], time)
     return values
-
-
-def _real_date(day: str, today: date) -> str:
-    return (today + timedelta(RELATIVE_DAYS[day])).isoformat() if day in RELATIVE_DAYS else day
 
 
 def agent_labels(parameters: Parameters) -> dict[str, dict[str, str]]:

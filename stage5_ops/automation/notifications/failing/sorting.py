@@ -5,7 +5,7 @@ Messages, reminders and `dts status` all use it, so that they agree.
 
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import date
+from datetime import UTC, datetime
 from functools import cached_property
 
 from common.domain.errors import InvalidJob, InvalidSchedule
@@ -29,7 +29,7 @@ from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.notifications.record import Record
 from stage5_ops.base.work import Work
 
-ANY_DAY = date(2000, 1, 1)
+ANY_TIME = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 class RunSorter:
@@ -92,7 +92,7 @@ class RunSorter:
             if job := self._job(self._series.job_id):
                 given = schedule.schedule.params if schedule else {}
                 known = {name: param for name, param in job.params.items() if name in given or not param.required}
-                return Work.without_dates(resolve_values(known, given, ANY_DAY, stored=given))
+                return Work.without_dates(resolve_values(known, given, ANY_TIME, stored=given))
         return None
 
     def _follows(self, schedule_id: str) -> bool:

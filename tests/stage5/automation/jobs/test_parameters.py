@@ -54,7 +54,7 @@ VALUES: list[tuple[dict[str, Any], Any, str]] = [
     (CHOICE, {}, "one of eu, us"),
     (DATE, "2028-02-29", ""),
     (DATE, "yesterday", ""),
-    (DATE, "2027-02-29", "a date like 2027-01-31, today or yesterday"),
+    (DATE, "2027-02-29", "a date like 2027-01-31, today, yesterday or today-3"),
     (DATE, "20270103", "a date like"),
     (DATE, [], "a date like"),
 ]
@@ -91,7 +91,7 @@ def test_all_wrong_parameters_are_named_at_once() -> None:
         _run(_job({"day": DATE, "count": NUMBER}), {"dya": "today", "count": 0})
     assert str(refused.value) == (
         "the parameter 'dya' does not exist; did you mean 'day'? "
-        "The parameter 'day' is required, and takes a date like 2027-01-31, today or yesterday; "
+        "The parameter 'day' is required, and takes a date like 2027-01-31, today, yesterday or today-3; "
         "the parameter 'count' takes a whole number from 1 to 10, not 0"
     )
 
