@@ -113,6 +113,25 @@ def params_document(params: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _plain(value, f"params.{name}") for name, value in params.items()}
 
 
+def may_be_period(value: object) -> bool:
+    """Return whether a value, or an item of it, is a datetime or the first day of a month."""
+    if isinstance(value, list | tuple):
+        return any(map(may_be_period, value))
+    return isinstance(value, datetime) or (isinstance(value, date) and value.day == 1)
+
+
+def period_text(value: object, parameter: Mapping[str, Any], where: str) -> object:
+    """Return a datetime as text for an `hour`, and a first day as text for a `month`. Other values stay."""
+    if isinstance(value, list | tuple):
+        return [period_text(item, parameter, where) for item in value]
+    kind = parameter.get("of", parameter.get("type"))
+    if isinstance(value, datetime):
+        return time_text(value, where) if kind == "hour" else value
+    if kind == "month" and isinstance(value, date) and value.day == 1:
+        return value.isoformat()[:7]
+    return value
+
+
 def _task(task: object, where: str) -> object:
     fields = with_options(task)
     return task_document(fields, where) if isinstance(fields, Mapping) else task

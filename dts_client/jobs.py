@@ -9,7 +9,7 @@ from typing import Any
 
 from dts_client.api import path_of
 from dts_client.errors import DtsError, InvalidTask, Unanswered, Unavailable
-from dts_client.fields import job_document, params_document
+from dts_client.fields import job_document, may_be_period, params_document, period_text
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
 from dts_client.once import start_once
@@ -77,6 +77,8 @@ class Jobs:
     ) -> Run:
         """Start a run of a job, and return it: `run_job("report", {"day": date(2027, 1, 3)})`.
 
+        An `hour` takes a datetime with a time zone, and a `month` the date of its first day. Texts work too.
+
         Calls with the same `request_id` start one run. Without one it gets a random one, so that a lost answer never
         starts a second run; Unanswered names it. Raises Refused if there is no such job or a parameter is wrong.
         With `followers=False`, it starts no jobs that follow it.
@@ -86,7 +88,7 @@ class Jobs:
         """
         self._refuse_rounding(job_id, params or {})
         body = {
-            "params": params_document(params or {}),
+            "params": params_document(self._with_periods(job_id, params or {})),
             "requestId": request_id or uuid.uuid4().hex,
             "followers": followers,
         }
@@ -104,6 +106,13 @@ class Jobs:
         # If an id made here is known, an earlier try of this call has started the run.
         existed = bool(request_id and started.get("existed"))
         return replace(run, existed=existed, warning=started.get("warning") or "")
+
+    def _with_periods(self, job_id: str, params: Mapping[str, object]) -> Mapping[str, object]:
+        """Return the values with texts for hours and months. The job is read only if a value could be one."""
+        if not any(map(may_be_period, params.values())):
+            return params
+        declared = (self.job(job_id) or {}).get("params", {})
+        return {name: period_text(value, declared.get(name, {}), f"params.{name}") for name, value in params.items()}
 
     def _refuse_rounding(self, job_id: str, params: Mapping[str, Any]) -> None:
         for name, value in params.items():

@@ -7,6 +7,7 @@ from hashlib import sha256
 from typing import Self
 
 from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.jobs.periods import type_of_label
 
 DATE = re.compile(r"\d{4}-\d\d-\d\d")
 
@@ -25,17 +26,17 @@ class Work:
 
     @classmethod
     def without_dates(cls, params: Mapping[str, object]) -> Self:
-        """Return the work that a schedule repeats each day."""
-        return cls.of({name: value for name, value in params.items() if not _is_date(value)})
+        """Return the work that a schedule repeats: the values that are not an hour, a day or a month."""
+        return cls.of({name: value for name, value in params.items() if not _is_period(value)})
 
     def differences(self, other: Work) -> set[str]:
         """Return the names of the parameters that differ."""
         return {name for name, _ in self.digests.items() ^ other.digests.items()}
 
 
-def _is_date(value: object) -> bool:
+def _is_period(value: object) -> bool:
     items = value if isinstance(value, list) else [value]
-    return all(DATE.fullmatch(str(item)) for item in items)
+    return all(map(type_of_label, items))
 
 
 def _digest(value: object) -> str:

@@ -3,10 +3,12 @@
 import json
 import re
 from contextlib import suppress
+from datetime import datetime
 from decimal import Decimal
 from typing import Any
 
 _AROUND = " \t\r\n\xa0\u3000\ufeff\u200b\u200e\u200f\u2060"
+_PERIOD_WORD = re.compile("yesterday|last-hour|last-month|(today|this-hour|this-month)([-+][0-9]+)?")
 
 
 def in_decimals(value: Any) -> Any:
@@ -32,7 +34,14 @@ def can_mean(given: Any, value: Any) -> bool:
         with suppress(ValueError):
             return float(text) == value
         return False
-    return text in (_bare(value or ""), "today", "yesterday")
+    return text == _bare(value or "") or bool(_PERIOD_WORD.fullmatch(text)) or _is_same_time(text, value)
+
+
+def _is_same_time(text: str, value: Any) -> bool:
+    """An hour may be given with seconds, or with an offset."""
+    with suppress(ValueError, TypeError):
+        return str(value).endswith("Z") and datetime.fromisoformat(text) == datetime.fromisoformat(value)
+    return False
 
 
 def _as_lists(given: Any) -> list[list[Any]]:

@@ -13,7 +13,7 @@ from common.domain.status import FINAL, Status, Verb
 from common.features.stage5.flows.references import ITEM, BadValue, Condition, Reference, reference_in
 from common.features.stage5.flows.shared_values import PLACEHOLDER
 from common.features.stage5.flows.steps import StepPlan
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.stage5.jobs.periods import shift_of
 from common.features.stage5.trust import SHARED
 from common.text.timestamps import to_seconds, to_seconds_or_zero
 from dts_client.marks import plain
@@ -142,7 +142,7 @@ class _Step:
 
     def _has(self, task: Fields, name: str, value: Any) -> bool:
         parts = value if isinstance(value, list) else [value]
-        if self.plan.named and any(part in (None, *RELATIVE_DAYS) for part in parts):
+        if self.plan.named and any(part is None or shift_of(part) for part in parts):
             # A job converts these values.
             return True
         given, read = value, json.loads(task["jobParams"] or "{}")

@@ -7,7 +7,7 @@ from common.features.admission.mistake import Mistake, Path
 from common.features.schedules.assumptions import Assumptions, depends_on_zone
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.summary import timeouts_of
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.stage5.jobs.periods import shift_of
 from common.features.workflows.function_names import tasks_by_path
 from common.text.phrases import phrase
 from common.text.syntax.values import to_plain
@@ -26,8 +26,8 @@ def _missing_zone(job: Job) -> Path:
     if job.timezone or (schedule and schedule.given_zone()):
         return ()
     given = schedule.params if schedule else {}
-    days = (given.get(name, parameter.default) for name, parameter in job.params.items() if parameter.kind == "date")
-    uses_today = any(str(day) in RELATIVE_DAYS for day in days)
+    days = (given.get(name, parameter.default) for name, parameter in job.params.items() if parameter.has_zone)
+    uses_today = any(map(shift_of, days))
     if schedule and (uses_today or depends_on_zone(schedule)):
         return "schedule", "timezone"
     return ("timezone",) if uses_today else ()

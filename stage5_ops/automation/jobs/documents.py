@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Annotated, Any, NotRequired, TypedDict
 
+from common.features.stage5.jobs.periods import ZONED_TYPES
 from common.features.stage5.teams.projects import InProject
 from dts_client.json_types import ApiField
 from dts_client.run_names import RunId
@@ -133,5 +134,5 @@ def zone_of(job: Mapping[str, Any]) -> str | None:
         return str(job["timezone"])
     if job.get("schedule"):
         return str(job["schedule"].get("timezone", "UTC"))
-    has_dates = any("date" in (one.get("type"), one.get("of")) for one in job.get("params", {}).values())
+    has_dates = any(param.get("of", param.get("type")) in ZONED_TYPES for param in job.get("params", {}).values())
     return "UTC" if has_dates and (job.get("task") or job.get("workflow")) else None

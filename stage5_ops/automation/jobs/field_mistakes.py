@@ -16,9 +16,9 @@ _PASSWORD = re.compile(r"(?:password|passwd|passphrase|api_?key)$", re.IGNORECAS
 
 def job_field_mistakes(job: Job) -> Iterator[Mistake]:
     """Yield the mistakes that only a job can have."""
-    has_dates = any(parameter.kind == "date" for parameter in job.params.values())
+    has_dates = any(parameter.has_zone for parameter in job.params.values())
     if job.timezone and not (has_dates or job.schedule or job.step_jobs):
-        english = "applies only to parameters with `type: date`. For the commands, write `env: {{TZ: {}}}` instead"
+        english = "applies only to `date` and `month` parameters. For the commands, write `env: {{TZ: {}}}` instead"
         yield Mistake(("timezone",), "timezone", phrase("effect.job-zone", english, job.timezone))
     elif job.timezone and not job.schedule and (warning := zone_warning(job.timezone)):
         yield Mistake(("timezone",), job.timezone, warning)

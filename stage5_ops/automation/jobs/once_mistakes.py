@@ -4,15 +4,16 @@ from collections.abc import Iterator, Mapping
 
 from common.features.admission.mistake import Mistake, Path
 from common.features.schedules.timetable import Timetable
+from common.features.stage5.jobs.periods import shift_of
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.open_work.rules.periods import shifts_in
+from stage5_ops.automation.open_work.rules.periods import items_of
 
 
 def once_mistakes(path: Path, job: Job, timetable: Timetable, given: Mapping[str, object]) -> Iterator[Mistake]:
     """Yield that mistake at `path`, for a schedule that gives the job these values."""
-    dates = {name: parameter.default for name, parameter in job.params.items() if parameter.kind == "date"}
-    moving = [name for name, default in dates.items() if shifts_in(given.get(name, default))]
+    dates = {name: parameter.default for name, parameter in job.params.items() if parameter.period_type}
+    moving = [name for name, default in dates.items() if any(map(shift_of, items_of(given.get(name, default))))]
     if not job.once or set(moving).intersection(job.once):
         return
     if moving:

@@ -20,7 +20,16 @@ from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.domain.task_limits import JSON_TYPES
 from common.features.stage5.jobs.parameter_values import Value, as_text, typed_value
 from common.features.stage5.jobs.period_spellings import period_advice
-from common.features.stage5.jobs.periods import LABELS, PERIOD_TYPES, SHIFT, WORDS, PeriodType, shift_of, type_of_label
+from common.features.stage5.jobs.periods import (
+    LABELS,
+    PERIOD_TYPES,
+    SHIFT,
+    WORDS,
+    ZONED_TYPES,
+    PeriodType,
+    shift_of,
+    type_of_label,
+)
 from common.text.decoding import is_unicode
 from common.text.phrases import Phrase, phrase
 from stage5_ops.automation.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
@@ -158,6 +167,11 @@ class Parameter(BaseModel):
     def period_type(self) -> PeriodType | None:
         """Its kind if that is `hour`, `date` or `month`."""
         return next((period_type for period_type in PERIOD_TYPES if period_type == self.kind), None)
+
+    @property
+    def has_zone(self) -> bool:
+        """Whether its words, like `today`, count in the job's time zone. Hours count in UTC."""
+        return self.kind in ZONED_TYPES
 
     @property
     def item(self) -> Self:

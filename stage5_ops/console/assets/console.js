@@ -274,20 +274,21 @@ const choose = (event) => {
 // The result of a form, like the runs of a backfill, no longer applies once the form is changed.
 const dropResult = ({ target }) => document.getElementById(target.form?.dataset.result ?? "")?.remove();
 
-// A date is either a word like "today", or a day of the calendar.
+// A period is either a word like "today", or is entered beside the words.
 const chooseDay = ({ target }) => {
   const days = target.closest(".days");
   if (!days) return;
-  if (target.type === "date") days.querySelector("[type=radio][value='']").checked = true;
-  else if (target.value) days.querySelector("[type=date]").value = "";
+  if (target.type !== "radio") days.querySelector("[type=radio][value='']").checked = true;
+  else if (target.value) days.querySelector("input:not([type=radio])").value = "";
 };
 
-// Shows and sends "today" or "yesterday" as the date in the browser's time zone.
+// Shows and sends a word like "today" or "last-month" as the period in the browser's time zone.
 const useLocalDate = (input) => {
   const now = new Date();
-  const day = Date.UTC(now.getFullYear(), now.getMonth(), now.getDate() + Number(input.dataset.days));
-  input.value = new Date(day).toISOString().slice(0, 10);
-  for (const label of input.form.querySelectorAll(`[data-date=${input.name.slice(5)}]`)) label.textContent = input.value;
+  const { days, months } = input.dataset;
+  const start = Date.UTC(now.getFullYear(), now.getMonth() + Number(months ?? 0), days ? now.getDate() + Number(days) : 1);
+  input.value = new Date(start).toISOString().slice(0, days ? 10 : 7);
+  for (const label of input.form.querySelectorAll(`[data-date="${input.name.slice(5)}"]`)) label.textContent = input.value;
 };
 
 // Tab stops only at the newest run of a job, and the arrow keys lead to the others.
@@ -348,7 +349,7 @@ document.addEventListener("input", chooseDay);
 document.addEventListener("input", dropResult);
 document.addEventListener("keydown", moveInMarks);
 document.addEventListener("keydown", ignoreEnter);
-document.querySelectorAll("input[data-days]").forEach(useLocalDate);
+document.querySelectorAll("input[data-days], input[data-months]").forEach(useLocalDate);
 for (const button of document.querySelectorAll("[data-tick]")) {
   button.hidden = false;
   button.addEventListener("click", () => {

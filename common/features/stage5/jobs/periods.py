@@ -8,6 +8,8 @@ from typing import Literal, NamedTuple
 PeriodType = Literal["hour", "date", "month"]
 PERIOD_TYPES: tuple[PeriodType, ...] = ("hour", "date", "month")
 """The shortest comes first."""
+ZONED_TYPES = ("date", "month")
+"""The types whose words count in the time zone of their job."""
 LABELS: dict[PeriodType, str] = {
     "hour": "[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:00Z",
     "date": "[0-9]{4}-[0-9]{2}-[0-9]{2}",

@@ -14,7 +14,7 @@ from common.features.schedules.stage5 import stored_calendars
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import Timing, format_time, parse_time
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS
+from common.features.stage5.jobs.periods import shift_of
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
@@ -84,8 +84,9 @@ def _has_values(work: StoredWork, piece: Mapping[str, Any], values: Mapping[str,
 def _day_counts(rule: Mapping[str, Any], values: Mapping[str, Any], zone: str) -> DayCounts:
     """Return nothing for a schedule with a fixed date."""
     if dates := items_of(map(values.get, rule["days"])):
-        is_moving = all(date in RELATIVE_DAYS for date in dates)
-        return [(rule["timezone"] or zone, RELATIVE_DAYS[date]) for date in dates] if is_moving else []
+        shifts = [shift for shift in map(shift_of, dates) if shift and shift.type == "date"]
+        is_moving = len(shifts) == len(dates)
+        return [(rule["timezone"] or zone, shift.periods) for shift in shifts] if is_moving else []
     of_steps = [(step["own_zone"] or zone or step["default_zone"], step["shift"]) for step in rule["step_days"]]
     return of_steps or ([(zone, 0)] if rule["unit"] else [])
 

@@ -5,10 +5,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from common.features.stage5.jobs.periods import WORDS
+
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-_WORDS = {"boolean": ("true", "false"), "date": ("today", "yesterday")}
+_WORDS: dict[Any, tuple[str, str]] = {"boolean": ("true", "false"), **WORDS}
 
 
 def job_ids(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[CompletionItem]:

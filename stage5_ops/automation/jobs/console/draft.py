@@ -9,7 +9,7 @@ from typing import Any
 from common.domain.errors import InvalidJob
 from common.features.admission.http_numbers import changed_numbers
 from common.features.admission.refusal import refuse
-from common.features.stage5.jobs.parameter_values import with_stored_days
+from common.features.stage5.jobs.parameter_values import with_stored_words
 from common.text.phrases import find_phrase, id_of, phrase, values_of
 from common.text.syntax.values import line_of
 from common.text.yaml_files import parse_typed_documents
@@ -102,10 +102,10 @@ def _replace_day_words(job: dict[str, Any]) -> None:
     for name in parameters:
         parameter = _mapping_at(parameters, name)
         if "default" in parameter:
-            parameter["default"] = with_stored_days(parameter, parameter["default"])
+            parameter["default"] = with_stored_words(parameter, parameter["default"])
         for values in given:
             if name in values:
-                values[name] = with_stored_days(parameter, values[name])
+                values[name] = with_stored_words(parameter, values[name])
 
 
 def _mapping_at(values: Mapping[str, Any], name: str) -> dict[str, Any]:

@@ -6,7 +6,8 @@ from typing import Any
 
 from common.domain.errors import InvalidJob
 from common.features.queries.overview import AGENT_LABEL
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, as_text
+from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.jobs.periods import WORDS
 from common.text.durations import duration_text
 from stage5_ops.automation.jobs.console.draft import NEW
 from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, texts_of_times
@@ -77,7 +78,7 @@ def _texts(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield f"type-{row}", parameter["type"] if parameter["type"] in TYPES else "text"
         yield f"choices-{row}", ", ".join(parameter.get("choices", ()))
         default = as_text(parameter.get("default"))
-        is_relative = parameter["type"] == "date" and default in RELATIVE_DAYS
+        is_relative = parameter["type"] == "date" and default in WORDS["date"]
         yield f"day-{row}" if is_relative else f"default-{row}", default
     notify = job.get("schedule", runs).get("notify", [])
     receivers = notify if isinstance(notify, list) else [notify]

@@ -2,11 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, timedelta
+from datetime import UTC, datetime
 
 from werkzeug.datastructures import MultiDict
 
-from common.features.stage5.jobs.parameter_values import RELATIVE_DAYS, Value, as_text, lines_of, list_warning
+from common.features.stage5.jobs.parameter_values import Value, as_text, lines_of, list_warning
+from common.features.stage5.jobs.periods import PERIOD_TYPES, WORDS, Shift, label_at, shift_of
 from common.text.decoding import with_unix_lines
 from stage5_ops.automation.jobs.documents import AllowedAgent, JobParameters
 from stage5_ops.automation.jobs.parameters import Parameter
@@ -23,7 +24,7 @@ class Field:
     param: Parameter
     text: str = ""
     day: str = ""
-    """For a date: "today" or "yesterday", if one of them is chosen."""
+    """For an hour, a date or a month: a word like "today", if one is chosen."""
     error: str = ""
     items: Sequence[str] = ()
     """For a list whose items are ticked, instead of `text`."""
@@ -49,6 +50,18 @@ class Field:
     @property
     def day_key(self) -> str:
         return f"day-{self.name}"
+
+    @property
+    def is_period(self) -> bool:
+        return self.param.type in PERIOD_TYPES
+
+    @property
+    def words(self) -> dict[str, Shift]:
+        """The words that it offers: the two of its type, and a default or an earlier choice like "today-3"."""
+        if not (self.is_period and self.param.period_type):
+            return {}
+        shifts = {word: shift_of(word) for word in (*WORDS[self.param.period_type], self.param.default, self.day)}
+        return {word: shift for word, shift in shifts.items() if shift and shift.type == self.param.type}
 
     @property
     def required(self) -> bool:
@@ -89,13 +102,18 @@ class RunForm:
     earlier: RunRef | None = None
     """The run whose parameters it has."""
     dates: Mapping[str, str] | None = None
-    """The dates that the sent form showed beside "today" and "yesterday"."""
+    """The periods that the sent form showed beside words like "today"."""
     followers: bool = True
 
     @property
     def focus(self) -> Field | None:
         """The first wrong field."""
         return next((field for field in self.fields if field.error), None)
+
+    @property
+    def words(self) -> dict[str, Shift]:
+        """The words that its fields offer."""
+        return {word: shift for field in self.fields for word, shift in field.words.items()}
 
     @property
     def values(self) -> dict[str, Value]:
@@ -107,9 +125,20 @@ class RunForm:
         return replace(self, fields=fields)
 
 
-def relative_dates(today: str) -> dict[str, str]:
-    """Return the dates of "today" and "yesterday"."""
-    return {word: str(date.fromisoformat(today) + timedelta(days)) for word, days in RELATIVE_DAYS.items()}
+def shown_periods(form: RunForm, today: str, now: float) -> dict[str, str]:
+    """Return the period to show beside each word. `today` is the date in the job's zone, or '' if that is unknown."""
+    periods = {}
+    for word, shift in form.words.items():
+        if shift.type == "hour":
+            periods[word] = label_at(datetime.fromtimestamp(now, UTC), shift)
+        elif today:
+            periods[word] = label_at(datetime.fromisoformat(today), shift)
+    return periods | dict(form.dates or {})
+
+
+def sent_periods(fields: Sequence[Field], sent: Mapping[str, str]) -> dict[str, str]:
+    """Return the periods that a browser has shown beside the words of these fields."""
+    return {word: period[:20] for field in fields for word in field.words if (period := sent.get(f"date-{word}"))}
 
 
 def filled_fields(job: JobParameters, values: Mapping[str, Value]) -> list[Field]:
@@ -124,7 +153,7 @@ def filled_fields(job: JobParameters, values: Mapping[str, Value]) -> list[Field
             lines = "\n".join(map(as_text, value))
             is_clear = field.param.from_text(lines) == value and not list_warning(vars(field.param), lines)
             fields.append(replace(field, text=lines if is_clear else text))
-        elif field.param.type == "date" and text in RELATIVE_DAYS:
+        elif field.is_period and shift_of(text):
             fields.append(replace(field, day=text))
         else:
             fields.append(replace(field, text=text))
@@ -148,10 +177,12 @@ def _sent_field(field: Field, sent: MultiDict[str, str], words: Catalogue) -> Fi
     if param.type == "choice":
         # Browsers change line breaks, also in the values of options.
         text = next((choice for choice in param.choices if with_unix_lines(choice) == text), text)
-    day = sent.get(field.day_key, "") if param.type == "date" else ""
-    error = (
-        words("jobs.two-days") if day and text else "" if day or text or param.may_be_empty else words("jobs.missing")
-    )
+    day = sent.get(field.day_key, "") if field.is_period else ""
+    error = ""
+    if day and text:
+        error = words("jobs.two-days")
+    elif not (day or text or param.may_be_empty):
+        error = words("jobs.missing")
     field = replace(field, text=text, day=day)
     return replace(field, error=error or param.problem(field.value))
 

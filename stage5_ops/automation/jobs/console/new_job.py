@@ -9,6 +9,7 @@ from common.features.notifications.receivers import Event
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.http_call import Method
 from common.features.stage5.jobs.parameter_values import typed_value
+from common.features.stage5.jobs.periods import ZONED_TYPES
 from common.text.decoding import with_unix_lines
 from common.text.phrases import id_of, values_of
 from common.text.syntax.call_variables import variables_in
@@ -22,7 +23,7 @@ from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
 
 PARAMETER_ROWS = 10
-TYPES = ("text", "integer", "number", "boolean", "choice", "date", "agent")
+TYPES = ("text", "integer", "number", "boolean", "choice", "hour", "date", "month", "agent")
 _STEP = "run"
 TICKED = "machine-"
 """Each box has its own name, because a form that is kept over a login has one value for each."""
@@ -78,7 +79,7 @@ class JobForm:
             kind: task if kind == "task" else {"tasks": {step: task}},
             "schedule": self._schedule(),
         }
-        has_dates = any(parameter["type"] == "date" for parameter in job["params"].values())
+        has_dates = any(parameter["type"] in ZONED_TYPES for parameter in job["params"].values())
         if has_dates and not job["schedule"]:
             job["timezone"] = self._text("timezone")
         if urls := self._text("notify").split():

@@ -9,6 +9,7 @@ from common.domain.errors import InvalidWorkflow, Rejected, Unavailable
 from common.domain.status import Status
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.flows.steps import JobOnEach, StepPlan
+from common.features.stage5.jobs.periods import type_of_label
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.expansion import Agent, AgentSelection, check_task_count, select_agents
 from common.features.workflows.step_spec import WorkflowTaskSpec
@@ -23,7 +24,6 @@ from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import types_on_machine
-from stage5_ops.base.work import DATE
 
 log = logging.getLogger("dts.steps")
 
@@ -78,7 +78,7 @@ def _moves_to_other_day(waiting: WaitingRun, newest: Workflow) -> bool:
 
 
 def _dates_in(params: Mapping[str, object]) -> set[str]:
-    return {value for value in params.values() if isinstance(value, str) and DATE.fullmatch(value)}
+    return {value for value in params.values() if isinstance(value, str) and type_of_label(value)}
 
 
 def _as_resolved(store: TaskStore, waiting: WaitingRun) -> Workflow:

@@ -199,8 +199,8 @@ def _task_of(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -
 
 def may_have_gate(job: Job) -> bool:
     """Return whether a step that runs this job may do work that must not be done twice."""
-    has_date = any(parameter.kind == "date" for parameter in job.params.values())
-    return bool(job.once) or (has_date and job.repair != "last")
+    has_period = any(parameter.period_type for parameter in job.params.values())
+    return bool(job.once) or (has_period and job.repair != "last")
 
 
 def _child_step(revision: Revision, named: WorkflowTaskSpec, request: RunRequest) -> WorkflowTaskSpec:
