@@ -25,6 +25,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.untyped import first_change_warnings
 from stage5_ops.automation.projects.adoption import crossings
 from stage5_ops.automation.projects.contents import some_of
+from stage5_ops.base.store.jobs import jobs_named_in
 
 NEW = "0"
 """The revision of an object that must not exist yet."""
@@ -263,7 +264,8 @@ def _deletion(old: Stored) -> Change:
 
 def related_ids(object_id: str, *definitions: Document) -> frozenset[str]:
     """Return the id of an object, and those of the jobs that its definitions name."""
-    return frozenset({object_id, *re.findall(r'"(?:job|formerly)": "([^"]+)"', json.dumps(definitions))})
+    text = json.dumps(definitions)
+    return frozenset({object_id, *jobs_named_in(text), *re.findall(r'"formerly": "([^"]+)"', text)})
 
 
 def _foreign(old: Stored) -> str:

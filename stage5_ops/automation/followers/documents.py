@@ -5,11 +5,23 @@ from typing import Literal, TypedDict
 from stage5_ops.base.runs import BriefRunDocument
 
 State = Literal[
-    "started", "later", "due", "stuck", "unmatched", "paused", "skipped", "step", "left-out", "unknown", "once"
+    "started",
+    "later",
+    "due",
+    "stuck",
+    "unmatched",
+    "paused",
+    "skipped",
+    "step",
+    "left-out",
+    "unknown",
+    "once",
+    "inputs",
 ]
 """`later`: the first run has not ended. `unmatched`: its end does not match `when`. `step`: it is part of another.
 
 `once`: its work must not run again. The `reason` is the name of the other run, if there is one.
+`inputs`: it starts once for each period, when all its inputs are done, and this was not the last of them.
 """
 
 

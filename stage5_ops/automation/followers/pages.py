@@ -1,15 +1,19 @@
 """What the pages of jobs and runs show of followers. They also open if that can't be read."""
 
+from collections.abc import Mapping
 from contextlib import suppress
+from typing import Any
 
 from flask import g
 
 from common.domain.errors import DtsError
 from stage5_ops.automation.followers.documents import Follower, FollowerStart, RunLinks
 from stage5_ops.automation.followers.operations import StoreFollowers
+from stage5_ops.automation.jobs.console.lookup import job_title
 from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.open_work.operations import MOST_LISTED, StoreOpenWork
 from stage5_ops.base.runs import Run
+from stage5_ops.base.store.jobs import leaders_in
 from stage5_ops.console.page_request import PageRequest, PageRoute
 
 LISTED = 3
@@ -29,7 +33,7 @@ def missed_starts(visit: PageRequest, job_id: str) -> list[FollowerStart]:
     """Return the last times when a follower did not start."""
     with suppress(DtsError):
         starts = StoreFollowers.on(visit.context.service).follower_starts(job_id)
-        return [start for start in starts if start["state"] not in ("started", "later", "due")][:LISTED]
+        return [start for start in starts if start["state"] not in ("started", "later", "due", "inputs")][:LISTED]
     return []
 
 
@@ -62,7 +66,14 @@ def _leaders_by_follower(visit: PageRequest) -> dict[str, str]:
     return leaders
 
 
+def leader_titles(visit: PageRequest, job: Mapping[str, Any]) -> str:
+    """Return the titles of the jobs that this one follows."""
+    return " + ".join(job_title(visit, leader) for leader in leaders_in(job))
+
+
 TEMPLATE_GLOBALS = {
+    "leader_titles": leader_titles,
+    "leaders_in": leaders_in,
     "followers_of": followers_of,
     "leader_with_missing_runs": leader_with_missing_runs,
     "missed_starts": missed_starts,

@@ -20,6 +20,7 @@ from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.followers import PAUSED
 from stage5_ops.automation.jobs.store import StoredJob
+from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.pauses import read_paused_times
 from stage5_ops.base.store.tasks import StoredTask
@@ -36,10 +37,9 @@ FIELDS = (
 _NEEDED_STATUS = {"success": Status.SUCCESS, "failure": Status.FAILED}
 
 
-def follower_of(job: StoredJob) -> Follower:
-    """Return the link of a job that has `after`."""
-    after = job.summary["after"]
-    return Follower(jobId=job.job_id, after=after["job"], when=after["when"])
+def follower_of(job: StoredJob, leader: str) -> Follower:
+    """Return the link from a job to one of those in its `after`."""
+    return Follower(jobId=job.job_id, after=leader, when=job.summary["after"]["when"])
 
 
 def _state_of_skip(skip: SkippedStart) -> tuple[State, str]:
@@ -51,9 +51,10 @@ def _state_of_skip(skip: SkippedStart) -> tuple[State, str]:
 class Starts:
     """The starts of one follower. It reads each page of runs once, so use it for one call. Raises Unavailable."""
 
-    def __init__(self, store: TaskStore, job: StoredJob) -> None:
+    def __init__(self, store: TaskStore, job: StoredJob, leader: str) -> None:
         self._job = job
-        self._link = follower_of(job)
+        self._link = follower_of(job, leader)
+        self._without_run: State = "inputs" if Updates(store).rule(job.job_id).inputs else "unknown"
         self._due = FollowerStore(store, "")
         (self._paused,) = read_paused_times(store, [job.job_id])
         self._reader = RunReader(store, scope())
@@ -63,7 +64,7 @@ class Starts:
         """`stored` has the FIELDS of the followed run."""
         cause = f"{self._job.job_id} {followed.ref.member} {followed.created_at}"
         state, reason = self._state(followed, stored, cause)
-        run = next(self._runs(followed, cause), None) if state in ("paused", "skipped", "unknown") else None
+        run = next(self._runs(followed, cause), None) if state in ("paused", "skipped", "inputs", "unknown") else None
         return FollowerStart(
             **self._link,
             followed=followed.brief(),
@@ -90,7 +91,7 @@ class Starts:
         if skip.get("after") == followed.ref.id:
             return _state_of_skip(skip)
         was_paused = followed.finished_at and self._paused.end_of(to_seconds(followed.finished_at))
-        return "paused" if was_paused else "unknown", ""
+        return "paused" if was_paused else self._without_run, ""
 
     def _runs(self, followed: Run, cause: str) -> Iterator[Run]:
         cursors = [""]

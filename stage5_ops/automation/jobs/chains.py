@@ -9,6 +9,7 @@ from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.base.store.jobs import leaders_in
 
 Params = Mapping[str, Any]
 
@@ -31,9 +32,16 @@ class Chains:
     def leaders(self, job_id: str) -> list[str]:
         """Return the jobs that this one follows, the nearest first."""
         chain = [job_id]
-        while (leader := self._after(chain[-1]).get("job")) and leader not in chain:
-            chain.append(leader)
+        for follower in chain:
+            chain += [leader for leader in self.direct_leaders(follower) if leader not in chain]
         return chain[1:]
+
+    def direct_leaders(self, job_id: str) -> list[str]:
+        """Return the jobs that this one names in `after`."""
+        stored = self.job(job_id)
+        named = leaders_in(stored.summary) if stored else []
+        # A new project may have adopted one of the jobs. Then the follower can't start.
+        return [leader for leader in named if self._names.project(leader) == self._names.project(job_id)]
 
     def followers(
         self,
@@ -52,16 +60,15 @@ class Chains:
         for job_id in self._followers(path[-1]):
             if only is not None and job_id not in only:
                 continue
-            if job_id not in path and self._after(job_id).get("when") in starting:
+            is_following = path[-1] in self.direct_leaders(job_id) and self._when(job_id) in starting
+            if is_following and job_id not in path:
                 values = None if params is None else self._values(job_id, params)
                 yield job_id, values
                 yield from self.followers([*path, job_id], values)
 
-    def _after(self, job_id: str) -> Mapping[str, str]:
+    def _when(self, job_id: str) -> str:
         stored = self.job(job_id)
-        after = stored.summary.get("after", {}) if stored else {}
-        # A new project may have adopted one of the two jobs. Then the follower can't start.
-        return after if after and self._names.project(after["job"]) == self._names.project(job_id) else {}
+        return str(stored.summary["after"]["when"]) if stored else ""
 
     def _values(self, job_id: str, of_leader: Params) -> Params | None:
         """Return None if they depend on what the leader will return."""

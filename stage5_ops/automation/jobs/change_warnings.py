@@ -16,7 +16,7 @@ from common.text.formatting import json_object
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.once_mistakes import once_mistakes
-from stage5_ops.automation.jobs.rule_mistakes import RuleMistake, rule_mistakes
+from stage5_ops.automation.jobs.rule_mistakes import RuleMistake, input_mistakes, rule_mistakes, type_mistakes
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.open_work.keys import BATCH
 from stage5_ops.automation.open_work.model import OwnerKind, repair_command
@@ -27,6 +27,7 @@ from stage5_ops.automation.open_work.rules.pieces import Piece, lacks_key, sched
 from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.open_work.rules.rule_store import StoredRule
 from stage5_ops.automation.open_work.updates import Updates
+from stage5_ops.base.store.jobs import read_followers
 
 DAYS_NAMED = 3
 """How many of the days that a job loses get a warning. All of them are listed as open work."""
@@ -86,12 +87,18 @@ class Changes:
                 is_new = mistake not in rule_mistakes(self._rule_before(owner), self._now)
                 if is_new or any(map(self._is_changed, mistake.schedule_ids)):
                     yield Finding(kind, name, mistake.message)
+            job = self._jobs.get(owner)
+            of_inputs = input_mistakes(rule, [self._after.rule(leader) for leader in rule.leaders])
+            for mistake in (*of_inputs, *(type_mistakes(job, rule) if job else ())):
+                yield Finding(kind, name, mistake.message)
 
     def _owners(self) -> dict[str, tuple[OwnerKind, str]]:
         """Return the ids of the rules that may change, each with the kind and id of a definition that causes that."""
         jobs = [name for name, job in self._jobs.items() if job]
         owners: dict[str, tuple[OwnerKind, str]] = {
-            user: ("job", name) for name in jobs for user in self._after.users(name)
+            user: ("job", name)
+            for name in jobs
+            for user in (*self._after.users(name), *read_followers(self._store, name))
         }
         for name, schedule in self._schedule_drafts.items():
             # The days of a plain schedule don't count.

@@ -29,7 +29,7 @@ from common.text.durations import parse_duration
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey, without_keys
-from stage5_ops.automation.jobs.after import After
+from stage5_ops.automation.jobs.after import After, Leaders
 from stage5_ops.automation.jobs.approval import Approval, ApprovalField
 from stage5_ops.automation.jobs.hook import Hook
 from stage5_ops.automation.jobs.parameter_uses import Content, Env, Labels, check_uses
@@ -127,7 +127,7 @@ class Job(BaseModel):
     task: JobTask | None = Field(None, description="the task of each run")
     workflow: JobWorkflow | None = Field(None, description="instead of task: the workflow of each run")
     schedule: JobSchedule | None = Field(None, description="when it runs by itself")
-    after: After | None = Field(None, description="starts it when a run of another job ends")
+    after: After | None = Field(None, description="the jobs that it follows: a name, a list, or these fields")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     receivers: NotifyField | None = Field(
         None, alias="notify", exclude=True, description="who is notified; it is stored in its task or workflow"
@@ -204,14 +204,10 @@ class Job(BaseModel):
             self.model_fields_set.add("repair")
         return self
 
-    @field_validator("after", mode="before")
+    @field_validator("after", mode="before", json_schema_input_type=After | Leaders | None)
     @classmethod
     def _with_fields(cls, after: Any) -> Any:
-        if after is None or isinstance(after, dict | After):
-            return after
-        name = after if isinstance(after, str) and re.fullmatch(ID, after) else "NAME"
-        english = "name the one job that it follows, like `after: {}`"
-        raise ValueError(phrase("job.after-fields", english, f"{{job: {name}}}"))
+        return after if after is None or isinstance(after, dict | After) else {"job": after}
 
     @field_validator("schedule", mode="before")
     @classmethod
@@ -313,7 +309,7 @@ class Job(BaseModel):
     @property
     def named_jobs(self) -> list[str]:
         """The jobs that its steps and its `after` name."""
-        return [*self.step_jobs, *([self.after.job] if self.after else [])]
+        return [*self.step_jobs, *(self.after.jobs if self.after else ())]
 
     @property
     def bundles(self) -> list[str]:

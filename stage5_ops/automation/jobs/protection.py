@@ -1,6 +1,5 @@
 """Which jobs only admins may change."""
 
-import re
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import cache
@@ -14,10 +13,7 @@ from stage5_ops.access.secrets.store import SecretStore
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, StoredJob, needs_admin_text
-from stage5_ops.base.store.jobs import JobHash, field_of_jobs
-
-NAMED = re.compile(r'"job": ?"([^"]+)"')
-"""Finds the jobs that a stored definition may name. Validating thousands of definitions would take seconds."""
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs, jobs_named_in
 
 
 class Protection:
@@ -91,7 +87,7 @@ class Protection:
     def _users_in(self, project: str) -> dict[str, list[str]]:
         users: dict[str, list[str]] = {}
         for job_id, spec in field_of_jobs(self._store, JobHash.spec_json, frozenset([project])).items():
-            for named in set(NAMED.findall(spec)):
+            for named in jobs_named_in(spec):
                 users.setdefault(named, []).append(job_id)
         return users
 

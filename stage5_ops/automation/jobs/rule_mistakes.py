@@ -1,7 +1,7 @@
 """Finds the schedules with which the rule of a job would lose work. It reads no store."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from itertools import combinations, islice, pairwise
@@ -9,6 +9,8 @@ from typing import NamedTuple
 
 from common.features.schedules.timetable import Timetable, load_zone
 from common.text.phrases import phrase
+from stage5_ops.automation.jobs.model import Job
+from stage5_ops.automation.open_work.rules.leaders import why_no_inputs
 from stage5_ops.automation.open_work.rules.pieces import scheduled_piece
 from stage5_ops.automation.open_work.rules.rule import Rule
 
@@ -27,8 +29,28 @@ def rule_mistakes(rule: Rule, now: float) -> Iterator[RuleMistake]:
     """Yield the mistakes of a rule."""
     if rule.mode == "once":
         yield from _same_work(rule, now)
-    if rule.is_dated and not rule.unit:
+    if rule.is_dated and not rule.unit and rule.period_type == "date":
         yield from _moved_across_midnight(rule, now)
+
+
+def input_mistakes(rule: Rule, leaders: Sequence[Rule]) -> Iterator[RuleMistake]:
+    """Yield why a follower can't get its period from these leaders, if it has to."""
+    if rule.needs_inputs and not rule.inputs:
+        why = why_no_inputs(rule, leaders) or phrase("inputs.list", "a list of dates is no period")
+        english = "after: {} can't wait for the periods of {}: {}"
+        yield RuleMistake((), phrase("inputs.refused", english, rule.job_id, ", ".join(rule.leaders), why))
+
+
+def type_mistakes(job: Job, rule: Rule) -> Iterator[RuleMistake]:
+    """Yield the parameters that would give the runs of a job periods of two lengths."""
+    types = {job.params[name].kind: name for name in rule.days}
+    if len(types) > 1:
+        english = (
+            "params: {} and {} both change from run to run, but a job has only one period. "
+            "Keep the shorter one, and let the command derive the other"
+        )
+        first, second, *_ = types.values()
+        yield RuleMistake((), phrase("work.two-types", english, first, second))
 
 
 def _same_work(rule: Rule, now: float) -> Iterator[RuleMistake]:

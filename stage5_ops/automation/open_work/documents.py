@@ -72,7 +72,7 @@ def state_of(rule: Rule, piece: Piece, record: Record | None, run: str = "") -> 
 
 def _days(rule: Rule, piece: Piece) -> list[str]:
     period = piece.period
-    if period.label not in ("", period.day):
+    if period.is_due_time and period.label != period.day:
         return [piece.planned_at]
     return dates_among(piece.params, rule.days) or ([period.label] if period.label else [])
 

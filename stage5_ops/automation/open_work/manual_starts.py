@@ -60,7 +60,7 @@ def _workflows_around(store: TaskStore, job_id: str) -> list[str]:
     """Return the jobs and schedules that run this job as a step, and don't follow it."""
     users = RecordStore(store).users(job_id)
     rules = [stored.rule for stored in RuleStore(store).read(users)] if users else []
-    return [rule.job_id for rule in rules if not (rule.leader and rule.leader.job in (job_id, *users))]
+    return [rule.job_id for rule in rules if {job_id, *users}.isdisjoint(rule.leaders)]
 
 
 def _of_period(store: TaskStore, piece: Piece) -> list[Record]:

@@ -21,10 +21,29 @@ Reason = Literal[
     "schedule-paused",
     "schedule-changed",
     "not-started",
+    "outdated",
     "unknown",
 ]
 """Why work is not done. Lists have those from `cancelled` on only on request."""
+InputState = Literal["open", "running", "later", "not-started"]
+"""Why an input of a follower is not done. `running` includes work that waits in a plan. The most urgent comes first."""
 Because = Literal["declared", "schedule", "leader", "scheduled-time", "step", "no-date", "unclear"]
+
+
+class WaitsFor(TypedDict):
+    """The input that keeps some work of a follower from starting."""
+
+    jobId: str
+    period: str
+    state: InputState
+
+
+class WaitingWork(TypedDict):
+    """Some work of a follower that lacks an input."""
+
+    period: str
+    params: dict[str, Value]
+    waitsFor: WaitsFor
 
 
 class RepairRule(TypedDict):
@@ -35,6 +54,8 @@ class RepairRule(TypedDict):
     """`unclear`: it gets changing values from the job that it follows, and does not say whether each counts."""
     days: list[str]
     """The parameters whose date moves from run to run."""
+    waiting: NotRequired[list[WaitingWork]]
+    """For a follower: its oldest work that lacks an input."""
 
 
 class WorkRun(TypedDict):

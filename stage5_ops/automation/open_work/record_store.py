@@ -60,6 +60,17 @@ class RecordStore:
             work_ids = self._redis.zrangebyscore(self._key(job_id, "periods"), *bounds)
         return self.of_job(job_id, map(str, work_ids))
 
+    def planned(self, job_id: str, work_ids: Sequence[str]) -> set[str]:
+        """Return those of these ids whose work waits in a plan."""
+        with redis_errors():
+            are_planned = self._redis.smismember(self._key(job_id, "planned"), list(work_ids)) if work_ids else []
+        return {work_id for work_id, is_planned in zip(work_ids, are_planned, strict=True) if is_planned}
+
+    def horizon(self, job_id: str) -> str:
+        """Return the last period whose work may have been done without a record, or ''."""
+        with redis_errors():
+            return str(self._redis.hget(self._key(job_id), "horizon") or "")
+
     def listed(self, job_ids: Sequence[str], lists: Sequence[str], limit: int) -> list[dict[str, Listed]]:
         """Return for each job and list the oldest work ids."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:

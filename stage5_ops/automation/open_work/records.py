@@ -5,12 +5,14 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Literal, Self
 
-from stage5_ops.automation.open_work.model import Closing, Reason, WorkRun
+from stage5_ops.automation.open_work.model import Closing, Reason, WaitsFor, WorkRun
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.base.runs import RunRef
 
-Status = Reason | Literal["running", "done", "closed", "waiting", ""]
-"""`waiting`: its time has passed, and its schedule has yet to start it. '': it is neither done nor owed."""
+Status = Reason | Literal["running", "done", "closed", "waiting", "blocked", ""]
+"""`waiting`: its time has passed, and its schedule has yet to start it. `blocked`: a follower waits for its inputs, or
+is about to start. '': it is neither done nor owed.
+"""
 SETTLED = ("done", "closed")
 
 
@@ -38,6 +40,8 @@ class Record:
     doubtedAt    the restore that has made it unknown
     follower     how to start it as the follower of a run
     openSince, decidedAt, failures
+
+    scripts/inputs.lua describes the further fields of leaders and followers.
     """
 
     fields: Mapping[str, Any]
@@ -61,6 +65,8 @@ class Record:
         state: Status = self.fields["state"]
         if state in SETTLED:
             return state
+        if self.fields.get("isBlocked"):
+            return "blocked"
         if not self.fields.get("owed"):
             return ""
         return "unknown" if self.other_success and state != "waiting" else state
@@ -69,7 +75,13 @@ class Record:
     def reason(self) -> Reason | None:
         """Why it is open, or None. It stays open while a run is in progress."""
         status = self.settled_or_reason
-        return None if status in ("done", "closed", "waiting", "running", "") else status
+        return None if status in ("done", "closed", "waiting", "blocked", "running", "") else status
+
+    @property
+    def waits_for(self) -> WaitsFor | None:
+        """The input that a follower lacks."""
+        found: WaitsFor | None = self.fields.get("waitsFor")
+        return found
 
     @property
     def open_since(self) -> str:

@@ -5,7 +5,11 @@ from contextlib import suppress
 from common.store.tasks import TaskStore
 from stage5_ops.automation.open_work.keys import OPEN_LISTS
 from stage5_ops.automation.open_work.model import JobWork
+from stage5_ops.automation.open_work.owed.followers import follower_piece
+from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.record_store import RecordStore
+from stage5_ops.automation.open_work.rules.pieces import Piece
+from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.open_work.rules.rule_store import RuleChanged
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.open_work.updates import ALL, Updates
@@ -52,8 +56,16 @@ def _doubt_followers(store: TaskStore, job_id: str, seen: set[str]) -> None:
     (lists,) = records.listed([job_id], OPEN_LISTS, ALL)
     found = records.of_job(job_id, (work_id for listed in lists.values() for work_id, _ in listed))
     pieces = [record.piece for record in found if record.reason == "unknown"]
+    inputs = updates.inputs()
     for follower in updates.stored_rules(followers):
+        due = [piece for piece in pieces if not _comes_later(inputs, follower.rule, piece)]
         # The call at the end of the hold records it with its new rule.
         with suppress(RuleChanged):
-            updates.owe_follower(follower, updates.rule(job_id), pieces, "unknown")
+            updates.owe_follower(follower, updates.rule(job_id), due, "unknown")
         _doubt_followers(store, follower.rule.job_id, seen | {follower.rule.job_id})
+
+
+def _comes_later(inputs: Inputs, follower: Rule, of_leader: Piece) -> bool:
+    """Return whether the old system can't have run the follower, like that of a month which has not ended."""
+    piece = follower_piece(follower, of_leader)
+    return piece is not None and inputs.comes_later(follower, piece)

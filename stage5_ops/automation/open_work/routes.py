@@ -121,9 +121,24 @@ class UndoneWork(ApiModel):
     work: list[OpenWork]
 
 
+@fields_from(model.WaitsFor)
+class WaitsFor(ApiModel):
+    """An input that is not done."""
+
+
+@fields_from(model.WaitingWork)
+class WaitingWork(ApiModel):
+    """Work of a follower that lacks an input."""
+
+    params: dict[str, Any]
+    waits_for: WaitsFor
+
+
 @fields_from(model.RepairRule)
 class RepairRule(ApiModel):
     """A job's `repair`, also if it lacks that field. `days` names the parameters whose date moves."""
+
+    waiting: list[WaitingWork] = Field(default_factory=list)
 
 
 ROUTES = [

@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import dataclass
-from datetime import date
 from typing import Literal
 
 from common.domain.errors import InvalidSchedule
@@ -16,7 +15,7 @@ from stage5_ops.automation.open_work.manual_starts import scheduled_success, sta
 from stage5_ops.automation.open_work.owed.marks import Times, times_by_series
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import Record
-from stage5_ops.automation.open_work.rules.periods import DayCount, day_at
+from stage5_ops.automation.open_work.rules.periods import period_at
 from stage5_ops.automation.open_work.rules.pieces import Moment, Piece, piece_of, under_rule
 from stage5_ops.automation.open_work.rules.rule import Params, Rule
 from stage5_ops.automation.open_work.updates import Updates
@@ -50,6 +49,8 @@ def piece_field(store: TaskStore, rule: Rule, params: Params, start: WorkStart) 
     document = piece.document() | {"isOwed": start.is_owed, "startsByItself": bool(rule.schedules or rule.leader)}
     if rule.is_dated and start.by in ("person", "backfill") and not start.piece:
         document |= state_as_step(store, piece)
+    if rule.inputs and start.by == "person" and not (start.is_owed or start.piece):
+        document["openInput"] = _open_input(store, rule, piece)
     if rule.mode == "all":
         document |= _exceptions(store, rule, piece, start)
     return json.dumps({name: value for name, value in document.items() if value})
@@ -75,6 +76,12 @@ def with_scheduled_piece[Run: MayBeRun](
     return with_piece(store, rule, run, scheduled_start(schedule, schedule_id, turn))
 
 
+def _open_input(store: TaskStore, rule: Rule, piece: Piece) -> str:
+    """Return the job and the period of an input that has failed or is being done, or ''."""
+    missing = Updates(store).inputs().missing(rule, piece)
+    return f"{missing.job} {missing.period}" if missing and missing.kind in ("open", "running") else ""
+
+
 def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) -> dict[str, object]:
     """Return the repeats that are meant, in a job without `once`.
 
@@ -84,6 +91,9 @@ def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) ->
         # The gate takes the rest from the run around it.
         schedules = _schedules_asking(store, rule, piece, start.moment.time)
         return {"isOnlyManual": rule.is_only_manual, "mayBeTrial": _is_trial(store, rule, piece, schedules)}
+    if start.by == "leader" and rule.inputs and start.moment.day:
+        # Work that is done runs again only once it is outdated.
+        return {"passes": "unknown"}
     if start.by == "leader":
         if not piece.period.label or (rule.leader and rule.leader.when != "success"):
             return {"passes": " ".join([*_MAY_BE_DONE, "closed"])}
@@ -110,11 +120,11 @@ def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) ->
 
 
 def _is_trial(store: TaskStore, rule: Rule, piece: Piece, schedules: list[Times]) -> bool:
-    """Return whether its day is not over, and one of these schedules will still ask for it."""
+    """Return whether its period is not over, and one of these schedules will still ask for it."""
     if not schedules:
         return False
     now = store.now()
-    return piece.period.day >= _today(schedules, now) and _count_times(rule, piece, schedules, now) > 0
+    return piece.period.label >= _current_period(schedules, now) and _count_times(rule, piece, schedules, now) > 0
 
 
 def _other_success(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) -> Record | None:
@@ -125,7 +135,7 @@ def _other_success(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart)
 
 
 def _schedules_asking(store: TaskStore, rule: Rule, piece: Piece, time: float) -> list[Times]:
-    """Return the schedules that have times for this series of work, if its period is a day."""
+    """Return the schedules that have times for this series of work, unless each time is work of its own."""
     if rule.unit == "time" or not piece.period.label:
         return []
     try:
@@ -139,9 +149,8 @@ def _count_times(rule: Rule, piece: Piece, schedules: list[Times], after: float)
     """Return 0, 1 or 2 for how many times after this one ask for the piece. With a fixed date, all do."""
     if not schedules:
         return 0 if rule.unit == "time" else 2
-    day = date.fromisoformat(piece.period.day)
-    return min(2, sum(len(each.runs_of_day(day, after)) for each in schedules))
+    return min(2, sum(len(each.runs_of(piece.period.label, after)) for each in schedules))
 
 
-def _today(schedules: list[Times], now: float) -> str:
-    return str(day_at(now, [DayCount(count.zone) for each in schedules for count in each.counts]))
+def _current_period(schedules: list[Times], now: float) -> str:
+    return period_at(now, [count._replace(shift=0) for each in schedules for count in each.counts])

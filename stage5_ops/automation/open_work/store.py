@@ -103,6 +103,10 @@ class OpenWorkStore:
             for (job_id, work), count in zip(by_job.items(), dropped, strict=True)
         ]
 
+    def blocked(self, job_id: str, limit: int = ALL) -> list[Record]:
+        """Return the oldest work of a follower that waits for its inputs. It does not check who may see the job."""
+        return self._records.of_job(job_id, _oldest(self._records.listed([job_id], ["blocked"], limit)[0], limit))
+
     def read(self, keys: Sequence[WorkKey]) -> dict[WorkKey, OpenWork]:
         """Return those of these pieces of work that are open, in the same order."""
         return {key: self.open_work(record) for key, record in self.records(keys).items() if record.reason is not None}
@@ -202,6 +206,13 @@ class OpenWorkStore:
     def doubt(self, job_id: str) -> list[str]:
         """Make the work unknown that was not done in the restored backup. Returns the ids of the runs to cancel."""
         work_ids = _oldest(self._records.listed([job_id], [*OPEN_LISTS, "waiting"], ALL)[0], ALL)
+        inputs = self._updates.inputs()
+        # The old system can't have started work whose input is still to come.
+        work_ids += [
+            record.piece.work_id
+            for record in self.blocked(job_id)
+            if not inputs.comes_later(self.rule(job_id), record.piece)
+        ]
         with redis_errors():
             running = self._store.redis.zrangebylex(
                 self._store.keys.namespace + UNFINISHED, f"[{job_id} ", f"({job_id}!"

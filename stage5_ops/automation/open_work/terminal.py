@@ -11,6 +11,7 @@ from stage5_ops.automation.open_work.model import (
     OpenWork,
     OpenWorkList,
     RepairRule,
+    WaitingWork,
     is_certain,
     repair_command,
     superseded_advice,
@@ -26,7 +27,14 @@ _REASONS = {
     "schedule-paused": "its schedule was paused",
     "schedule-changed": "lost by a change of its schedule",
     "not-started": "not started by the job that it follows",
+    "outdated": "outdated: an input was redone",
     "unknown": "unknown: it may have been done",
+}
+_INPUT_STATES = {
+    "open": "which is open",
+    "running": "which is being done",
+    "later": "whose time has not come",
+    "not-started": "which has not run",
 }
 _BECAUSE = {
     "declared": "",
@@ -39,13 +47,19 @@ _BECAUSE = {
 
 
 def rule_details(api: Http, job_id: str) -> list[tuple[str, Cell]]:
-    """Return the line of `dts job get` about a job's kind; none for a runner, or if it can't be read."""
+    """Return the lines of `dts job get` about a job's kind and inputs; none for a runner, or if that can't be read."""
     try:
         rule = cast(RepairRule, api.ask("GET", f"/api/v1/jobs/{job_id}/repair-rule"))
     except DtsError:
         return []
     kind = "undeclared" if rule["because"] == "unclear" else rule["repair"]
-    return [("repair", Cell(_describe_rule(rule), plain=kind))]
+    waits = [("waiting", Cell(_describe_wait(work))) for work in rule.get("waiting", ())]
+    return [("repair", Cell(_describe_rule(rule), plain=kind)), *waits]
+
+
+def _describe_wait(work: WaitingWork) -> str:
+    missing = work["waitsFor"]
+    return f"{work['period']} waits for {missing['jobId']} {missing['period']}, {_INPUT_STATES[missing['state']]}"
 
 
 def _describe_rule(rule: RepairRule) -> str:

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import cache
 
 from common.domain.errors import InvalidSchedule, Rejected, Unavailable
 from common.features.schedules.runs import PendingRun
@@ -17,6 +18,8 @@ from common.features.schedules.stage5 import stored_calendars
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.open_work.owed.followers import owed_by_follower
+from stage5_ops.automation.open_work.owed.input_changes import input_changes, input_checks
+from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.owed.marks import (
     Due,
     Marks,
@@ -41,6 +44,8 @@ TRIES = 10
 """How often to begin again because a definition was changed meanwhile."""
 MOST_JOBS = 500
 """How many jobs one call updates."""
+ROUNDS = 8
+"""Through how many levels of followers one call passes a change."""
 AFTER_TROUBLE = 60
 """Seconds until a job is updated again whose data can't be read."""
 ALL = 100_000
@@ -64,21 +69,36 @@ class Updates:
         return [self.update(stored.rule.job_id) if stored.changed_at else stored for stored in found]
 
     def catch_up(self, job_ids: Sequence[str] | None = None) -> bool:
-        """Update those of these jobs that need it, or with None some of all. Returns whether more may need it."""
-        now = self._store.now()
-        due = self._rules.due(now, MOST_JOBS) if job_ids is None else self._rules.due_among(job_ids, now)
-        hold = self._store.hold() if due else None
-        # A restore that has not ended may still lack records.
-        if hold and not hold.complete:
-            return False
-        for job_id in due:
-            try:
-                self.update(job_id)
-            except Rejected, ValueError, KeyError, TypeError:
-                # Damaged data of one job must not hold up the others.
-                log.exception("the work of %s can't be recorded", job_id)
-                self._rules.postpone(job_id, now + AFTER_TROUBLE)
-        return len(due) == MOST_JOBS
+        """Update those of these jobs and their leaders that need it, or with None some of all.
+
+        Returns whether more may need it.
+        """
+        wanted = None if job_ids is None else self._rules.with_leaders(job_ids)
+        # The update of a leader can make that of its followers due.
+        for _ in range(ROUNDS):
+            now = self._store.now()
+            due = self._rules.due(now, MOST_JOBS) if wanted is None else self._rules.due_among(wanted, now)
+            hold = self._store.hold() if due else None
+            # A restore that has not ended may still lack records.
+            if not due or (hold and not hold.complete):
+                return False
+            for job_id in due:
+                self._update_or_postpone(job_id, now)
+            if len(due) == MOST_JOBS:
+                break
+        return True
+
+    def _update_or_postpone(self, job_id: str, now: float) -> None:
+        try:
+            self.update(job_id)
+        except Rejected, ValueError, KeyError, TypeError:
+            # Damaged data of one job must not hold up the others.
+            log.exception("the work of %s can't be recorded", job_id)
+            self._rules.postpone(job_id, now + AFTER_TROUBLE)
+
+    def inputs(self) -> Inputs:
+        """Return a reader of inputs for one call."""
+        return Inputs(self._store, cache(self.rule))
 
     def update(self, job_id: str) -> StoredRule:
         """Follow the changes of a job's definitions, and give a record to all work that it owes by now."""
@@ -138,6 +158,7 @@ class Updates:
     def _record_owed(self, stored: StoredRule) -> None:
         rule = stored.rule
         progress: dict[str, object] = {}
+        self._check_inputs(stored)
         if rule.is_dated:
             backfills = self._rules.backfills(rule.job_id)
             for_followers = self._rules.for_followers(rule.job_id)
@@ -146,7 +167,34 @@ class Updates:
             self._owe_for_followers(rule, for_followers)
             progress = {"marks": json.dumps(marks), "backfills": backfills, "forFollowers": list(for_followers)}
             progress |= {"nextAt": next_time * 1000} if next_time else {}
+        if stored.is_stored and (changed := self._rules.changed(rule.job_id)):
+            self._pass_changes_on(rule, list(changed))
+            progress["changed"] = changed
         self._rules.save_progress(stored, progress)
+
+    def _check_inputs(self, stored: StoredRule) -> None:
+        job_id = stored.rule.job_id
+        if stored.is_stored and (work_ids := self._rules.to_check(job_id, self._store.now())):
+            records = {record.piece.work_id: record for record in self._records.of_job(job_id, work_ids)}
+            self._rules.check_inputs(stored, input_checks(stored.rule, work_ids, records, self.inputs()))
+
+    def _pass_changes_on(self, rule: Rule, work_ids: Sequence[str]) -> None:
+        followers = [each for each in self._followers_of(rule) if each.rule.inputs]
+        records = self._records.of_job(rule.job_id, work_ids) if followers else []
+        for follower in followers:
+            self._rules.note_inputs(follower, input_changes(follower.rule, rule, records))
+
+    def _followers_of(self, rule: Rule) -> list[StoredRule]:
+        """Their rules are brought up to date, but not their records, because that would read this rule again."""
+        followers = self._rules.read(read_followers(self._store, rule.job_id))
+        return [self._with_new_rule(stored) if stored.changed_at else stored for stored in followers]
+
+    def _with_new_rule(self, stored: StoredRule) -> StoredRule:
+        if stored.renamed_from:
+            take_over(self._store, stored)
+            raise RuleChanged
+        self._replace_rule(stored)
+        return self._rules.get(stored.rule.job_id)
 
     def _owe_passed(self, stored: StoredRule, marks: Marks, reasons: Reasons, now: float) -> Progress:
         """Record the times that have passed or wait, and give a reason to those that have stopped waiting."""
@@ -179,7 +227,8 @@ class Updates:
     def _owe_for_followers(self, rule: Rule, started: dict[str, str]) -> None:
         """`started` has the ids of settled work, each with the followers that its run has started."""
         records = self._records.of_job(rule.job_id, started)
-        for follower in self.stored_rules(read_followers(self._store, rule.job_id)) if records else ():
+        followers = self._followers_of(rule) if records else []
+        for follower in (each for each in followers if not each.rule.inputs):
             missing = [
                 record.piece
                 for record in records

@@ -7,7 +7,7 @@ from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from stage5_ops.automation.pause_records.store import owner_of
-from stage5_ops.base.store.jobs import JobHash, field_of_jobs
+from stage5_ops.base.store.jobs import JobHash, field_of_jobs, leaders_in
 from stage5_ops.base.store.schedules import read_schedules
 
 Links = Mapping[str, list[str]]
@@ -27,7 +27,8 @@ class Dependents:
             after = definition.get("after")
             # Nobody misses an alarm for a run that did not happen.
             if after and after.get("when") != "failure":
-                self.followers.setdefault(after["job"], []).append(name)
+                for leader in leaders_in(definition):
+                    self.followers.setdefault(leader, []).append(name)
             steps = (definition.get("workflow") or {}).get("tasks", {})
             self.steps[name] = [step["job"] for step in steps.values() if step.get("job")]
 

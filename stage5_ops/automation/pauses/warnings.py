@@ -13,6 +13,7 @@ from stage5_ops.automation.pause_records.documents import Pause
 from stage5_ops.automation.pause_records.store import PauseStore, owner_of
 from stage5_ops.automation.pause_records.texts import describe, runs_anyway, short_time, some_names
 from stage5_ops.automation.pauses.dependents import Dependents, reached, schedules_of
+from stage5_ops.base.store.jobs import leaders_in
 from stage5_ops.base.store.schedules import is_paused
 from stage5_ops.history.runs.reader import RunReader
 
@@ -91,8 +92,8 @@ def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
             yield phrase("pauses.way-schedule", "the schedule {}", schedule.schedule_id), job_id
     dependents = Dependents(store, [job_id])
     job = dependents.definitions.get(job_id, {})
-    if job.get("after"):
-        yield phrase("pauses.way-after", "the end of {}", job["after"]["job"]), job_id
+    for leader in leaders_in(job):
+        yield phrase("pauses.way-after", "the end of {}", leader), job_id
     if job.get("hook"):
         yield phrase("pauses.way-hook", "its webhook"), job_id
     for workflow in dependents.workflows():

@@ -333,7 +333,7 @@ def _pause_command(names: Sequence[str]) -> str:
 
 
 def _use_of_job(definition: Job | Schedule, job: str) -> str:
-    if isinstance(definition, Job) and definition.after and definition.after.job == job:
+    if isinstance(definition, Job) and definition.after and job in definition.after.jobs:
         return "runs `after`"
     return "has a step that runs" if definition.workflow else "starts"
 

@@ -58,9 +58,9 @@ def _scheduled(
         if counts := rule.counts_of(schedule):
             times = Times(schedule, schedule.timing(calendars), counts)
             for day in days:
-                due = islice(times.of_day(day), MOST_OPEN + 1) if rule.unit == "time" else [times.last_of_day(day)]
+                due = islice(times.of_day(day), MOST_OPEN + 1) if rule.unit == "time" else [times.last_of(str(day))]
                 yield from (scheduled_piece(rule, schedule, time) for time in due if time)
-    if rule.leader and rule.leader.job not in followers:
+    for leader in (job_id for job_id in rule.leaders if job_id not in followers):
         nearby = sorted({day + timedelta(shift) for day in days for shift in NEARBY_DAYS})
-        of_leader = _scheduled(work, work.rule(rule.leader.job), nearby, calendars, [*followers, rule.job_id])
+        of_leader = _scheduled(work, work.rule(leader), nearby, calendars, [*followers, rule.job_id])
         yield from filter(None, (follower_piece(rule, piece) for piece in of_leader))

@@ -19,7 +19,8 @@ from common.features.workflows.admission import admit_run
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.jobs.flows.followers import RunEnd, follower_cause, follower_fields
+from stage5_ops.automation.jobs.flows.followers import follower_cause, follower_fields
+from stage5_ops.automation.jobs.flows.run_ends import RunEnd
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import find, resolve_workflow, with_time
 from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
@@ -84,7 +85,7 @@ def _as_follower(store: TaskStore, rule: Rule, revision: Revision, record: Recor
     """Return None unless it was left out as a follower, and still follows that job."""
     left_out = record.fields.get("follower")
     end = RunEnd.parse(left_out["ended"]) if left_out else None
-    if not (left_out and end and rule.leader and rule.leader.job == end.job_id):
+    if not (left_out and end and end.job_id in rule.leaders):
         return None
     given = {name: value for name, value in json.loads(left_out["given"]).items() if name in rule.defaults}
     fields = follower_fields(JobStore(store), revision, left_out["member"], given, end)

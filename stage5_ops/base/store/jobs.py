@@ -1,7 +1,9 @@
 """JobHash: the fields of a job's hash. StoredJob in automation/jobs/store.py adds the parsed definition."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
@@ -70,3 +72,15 @@ def read_followers(store: TaskStore, job_id: str) -> list[str]:
     """Return the jobs that name this one in `after`, sorted. Raises Unavailable."""
     with redis_errors():
         return sorted(map(str, store.redis.smembers(JobKeys(store.keys).followers(job_id))))
+
+
+def leaders_in(definition: Mapping[str, Any]) -> list[str]:
+    """Return the jobs that the `after` of a definition or a summary names."""
+    named = (definition.get("after") or {}).get("job") or []
+    return [named] if isinstance(named, str) else list(named)
+
+
+def jobs_named_in(spec_json: str) -> set[str]:
+    """Return the jobs that a definition may name. Validating thousands of definitions would take seconds."""
+    values = re.findall(r'"job": ?("[^"]+"|\[[^\]]*\])', spec_json)
+    return {name for value in values for name in re.findall(r'"([^"]+)"', value)}

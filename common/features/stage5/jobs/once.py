@@ -5,11 +5,15 @@ from typing import Literal, NamedTuple
 from common.domain.errors import AlreadyDone
 from common.text.phrases import id_of, phrase, values_of
 
-State = Literal["done", "running", "partial", "closed", "unknown", "forgotten"]
-"""`partial`: a failed workflow has done some of its steps. `unknown` and `forgotten`: the work may be done."""
+State = Literal["done", "running", "partial", "closed", "unknown", "forgotten", "input"]
+"""`partial`: a failed workflow has done some of its steps. `unknown` and `forgotten`: the work may be done.
+`input`: a job that it follows has not done this period.
+"""
 
 _STATES: dict[str, State] = {
     "once.done": "done",
+    "once.outdated": "done",
+    "once.input": "input",
     "once.running": "running",
     "once.partial": "partial",
     "once.closed": "closed",

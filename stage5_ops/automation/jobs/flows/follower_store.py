@@ -10,6 +10,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, phrase
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
+from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.base.job_keys import JobKeys
 
 
@@ -56,10 +57,16 @@ class FollowerStore:
         """Forget a start that the gate has refused. `owed` is its work, as in open_work/scripts/owing.lua."""
         self._scripts.call("skip_refused_follower", self._by, [], [member, job_id, json.dumps(skip), json.dumps(owed)])
 
+    def wait_for_inputs(self, member: str, piece: Piece) -> None:
+        """Keep a start in the record of its piece, until that has its inputs. Raises InvalidJob after a change."""
+        self._check(self._scripts.call("wait_for_inputs", self._by, [], [member, json.dumps(piece.document())]))
+
     def leave_out_if_paused(self, member: str, job_id: str, skip: SkippedStart, owed: Mapping[str, object]) -> bool:
         """Like `skip`, but only if a pause or a restore stops this start. Returns whether one does."""
         args = [member, job_id, json.dumps(skip), json.dumps(owed)]
-        answer = self._scripts.call("leave_out_follower", self._by, [], args)
+        return self._check(self._scripts.call("leave_out_follower", self._by, [], args))
+
+    def _check(self, answer: str) -> bool:
         if answer == Answer.STALE_STATE:
             raise InvalidJob(phrase("flow.changed", "the job was changed at the same time"))
-        return bool(answer == Answer.OK)
+        return answer == Answer.OK

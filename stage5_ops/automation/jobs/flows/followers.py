@@ -7,9 +7,9 @@ The script that ends a run adds its followers to after:due, and the script that 
 import json
 import logging
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
-from typing import Any, Self
+from typing import Any, NamedTuple
 
 from common.domain.errors import AlreadyDone, DtsError, InvalidJob, Rejected
 from common.domain.status import Answer
@@ -21,10 +21,11 @@ from common.process.failpoints import failpoint
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.text.phrases import find_phrase, phrase
-from common.text.timestamps import from_seconds, to_seconds
+from common.text.timestamps import from_seconds
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
+from stage5_ops.automation.jobs.flows.run_ends import DueStart, RunEnd
 from stage5_ops.automation.jobs.flows.run_values import RunValues, Sources, read_run_values, sources_of
 from stage5_ops.automation.jobs.flows.sources import Skipped, Source, ended_by_items, value_for, with_advice
 from stage5_ops.automation.jobs.follower_days import day_warnings
@@ -33,11 +34,12 @@ from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.starting import Cause, JobStarter, Start
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import read_params
+from stage5_ops.automation.open_work.owed.followers import from_input
 from stage5_ops.automation.open_work.owed.reasons import Owed
-from stage5_ops.automation.open_work.rules.pieces import Moment, Piece, piece_of
-from stage5_ops.automation.open_work.starts import WorkStart
+from stage5_ops.automation.open_work.record_store import RecordStore
+from stage5_ops.automation.open_work.rules.pieces import Piece, piece_of
+from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.open_work.updates import Updates
-from stage5_ops.base.runs import RunRef
 
 log = logging.getLogger("dts.after")
 
@@ -45,64 +47,16 @@ BATCH = 50
 REST, AGAIN, AGAIN_AT_MOST = 0.5, 15, 900
 """In seconds: between two looks at the store, and the least and the most between two tries of a start."""
 PAUSED = phrase("run.paused", "the job was paused")
+KEPT = "it waits for its inputs"
+"""In place of a reason: the record of its piece has the start now, and may have made it due again."""
 
 
-@dataclass(frozen=True, slots=True)
-class DueStart:
-    """A follower, and the run whose end starts it."""
+class _Values(NamedTuple):
+    """What a follower gets from the run that it follows."""
 
-    follower: str
-    run: RunRef
-    created_at: str
-
-    @classmethod
-    def parse(cls, member: str) -> Self:
-        """Read a member of after:due. Raises ValueError."""
-        follower, run, created_at = member.split()
-        return cls(follower, RunRef.parse(run), created_at)
-
-
-@dataclass(frozen=True, slots=True)
-class RunEnd:
-    """What the store has noted about that run, which may have left Redis since."""
-
-    job_id: str
     params: dict[str, Any]
-    started_by: str
-    time: float
-    jobs: list[str]
     untrusted: list[str]
-    """The parameters whose values come from untrusted tasks."""
-    planned_at: str = ""
-    schedule_id: str = ""
-    """The schedule that has asked for its work, if any."""
-    day: str = ""
-
-    @classmethod
-    def parse(cls, text: str) -> Self:
-        """Read a value of after:ends. Raises ValueError, KeyError and TypeError."""
-        note = json.loads(text)
-        jobs = json.loads(note["lineage"])["jobs"]
-        params, names = json.loads(note["params"]), note.get("untrusted", "")
-        untrusted = list(params) if names == "*" else names.split()
-        starter, _, name = note["startedBy"].partition(":")
-        return cls(
-            note["job"],
-            params,
-            note["startedBy"],
-            to_seconds(note["at"]),
-            jobs,
-            untrusted,
-            planned_at=note.get("planned", ""),
-            schedule_id=name if starter == "schedule" else note.get("standsInFor", ""),
-            day=note.get("day", ""),
-        )
-
-    @property
-    def work_start(self) -> WorkStart:
-        """How the follower of this run starts its work."""
-        planned = to_seconds(self.planned_at) if self.planned_at else 0
-        return WorkStart("leader", Moment(self.time, "", planned, self.schedule_id, self.day), bool(self.schedule_id))
+    """The names of those that come from untrusted tasks."""
 
 
 def follower_params(revision: Revision, given: Mapping[str, Any], end: RunEnd) -> Mapping[str, Any]:
@@ -129,7 +83,14 @@ def follower_fields(
 
 def follower_cause(fields: Sequence[str], end: RunEnd, untrusted: Collection[str], piece: Piece | None = None) -> Cause:
     """Return the cause of a follower's run with these `follower_fields`. A repair gives its `piece`."""
-    return Cause(tuple(fields), end.jobs, end.time, untrusted=untrusted, follows=end.work_start, piece=piece)
+    start = end.work_start
+    return Cause(tuple(fields), end.jobs, start.moment.time, untrusted=untrusted, follows=start, piece=piece)
+
+
+def _piece_of(revision: Revision, rule: Rule, given: Mapping[str, Any], end: RunEnd) -> Piece | None:
+    values = read_params(revision.job.params, given)
+    moment = replace(end.work_start.moment, zone=rule.zone_for(values))
+    return piece_of(rule, rule.values_at(moment.time, moment.zone, values), moment)
 
 
 class Followers(Service):
@@ -156,7 +117,7 @@ class Followers(Service):
             except (DtsError, ValueError, KeyError, TypeError) as error:
                 # A refusal, damaged data or an archive that is away must not hold up the other followers.
                 why = str(error) or repr(error)
-            if self._starts.postpone(member, why, pause):
+            if why is not KEPT and self._starts.postpone(member, why, pause):
                 log.warning("the job %s can't start: %s", " after ".join(member.split()[:2]), why)
         return 0 if len(due) == BATCH else REST
 
@@ -166,7 +127,8 @@ class Followers(Service):
         stored = self._jobs.get(due.follower)
         after = stored.job.after if stored else None
         # The job may have been renamed during its run.
-        if not (stored and after and after.job in (end.job_id, heir_of(self._store, end.job_id))):
+        leader = heir_of(self._store, end.job_id)
+        if not (stored and after and {end.job_id, leader}.intersection(after.jobs)):
             log.warning("%s is not started after %s: it no longer follows that job", due.follower, due.run.id)
             return ""
         try:
@@ -178,17 +140,54 @@ class Followers(Service):
                 return with_advice(error)
             log.warning("%s is skipped after %s: %s", due.follower, due.run.id, error)
             return ""
+        rule = Updates(self._store).rule(due.follower)
+        if rule.inputs and end.period.label:
+            return self._try_with_inputs(member, stored.current, rule, end, _Values(params, untrusted))
+        if rule.needs_inputs:
+            # A manual run of a job that needs a scheduled time has done no period.
+            return "" if rule.inputs else phrase("inputs.lost", "the jobs that it follows no longer have periods")
+        return self._start(member, stored.current, end, _Values(params, untrusted))
+
+    def _try_with_inputs(self, member: str, revision: Revision, rule: Rule, end: RunEnd, given: _Values) -> str:
+        """Start the piece that covers the leader's period, or leave the start in its record if it has to wait."""
+        updates = Updates(self._store)
+        # That makes the piece outdated, if it was done.
+        updates.catch_up([rule.job_id])
+        periods, time = from_input(rule, end.period)
+        is_untrusted = not set(end.untrusted).isdisjoint(updates.rule(end.job_id).days)
+        values = _Values(given.params | periods, sorted({*given.untrusted, *(periods if is_untrusted else ())}))
+        end = replace(end, counts_from=time)
+        piece = _piece_of(revision, rule, values.params, end)
+        assert piece  # noqa: S101 - it has a period
+        (record,) = RecordStore(self._store).of_job(rule.job_id, [piece.work_id]) or [None]
+        if record and end.made <= record.fields.get("seenInputs", -1):
+            # A run has begun since that success.
+            return ""
+        if (record and record.running) or updates.inputs().missing(rule, piece):
+            self._starts.wait_for_inputs(member, piece)
+            return KEPT
+        return self._start(member, revision, end, values, waiting=piece)
+
+    def _start(
+        self, member: str, revision: Revision, end: RunEnd, values: _Values, waiting: Piece | None = None
+    ) -> str:
+        """If another run is doing the piece `waiting`, the start waits for its end instead of being skipped."""
+        due = DueStart.parse(member)
+        params, untrusted = values
         paused = SkippedStart(at=from_seconds(end.time), after=due.run.id, reason=PAUSED)
-        owed = self._owed(stored.current, member, params, untrusted, end)
+        owed = self._owed(revision, member, values, end)
         if self._starts.leave_out_if_paused(member, due.follower, paused, owed):
             return ""
-        fields = follower_fields(self._jobs, stored.current, member, params, end)
+        fields = follower_fields(self._jobs, revision, member, params, end)
         cause = follower_cause(fields, end, untrusted)
-        start = Start(due.follower, params, end.started_by, revision=stored.revision)
+        start = Start(due.follower, params, end.started_by, revision=revision.number)
         try:
             answer = self._starter.start_caused(start, cause)
         except AlreadyDone as refusal:
             obstacle = once.obstacle_of(refusal)
+            if waiting and obstacle.state == "running":
+                self._starts.wait_for_inputs(member, waiting)
+                return KEPT
             why = once.with_advice(str(refusal))
             skip = SkippedStart(at=paused["at"], after=due.run.id, reason=why, otherRun=obstacle.run_name)
             self._starts.skip_refused(member, due.follower, skip, owed)
@@ -200,18 +199,14 @@ class Followers(Service):
             return phrase("flow.full", "too many tasks wait")
         return "" if answer is Answer.OK else phrase("flow.changed", "the job was changed at the same time")
 
-    def _owed(
-        self, revision: Revision, member: str, given: Mapping[str, Any], untrusted: list[str], end: RunEnd
-    ) -> Owed:
+    def _owed(self, revision: Revision, member: str, values: _Values, end: RunEnd) -> Owed:
         """Return the work that stays owed if this start is left out; nothing if the next run makes up for it."""
         rule = Updates(self._store).rule(revision.job_id)
         if not rule.is_dated and rule.because != "unclear":
             return {}
-        values = read_params(revision.job.params, given)
-        moment = replace(end.work_start.moment, zone=rule.zone_for(values))
         # If the job does not take these values, the work is owed nevertheless, and a repair says why it can't run.
-        piece = piece_of(rule, rule.values_at(end.time, moment.zone, values), moment)
-        start = {"member": member, "given": json.dumps(given), "untrusted": json.dumps(untrusted)}
+        piece = _piece_of(revision, rule, values.params, end)
+        start = {"member": member, "given": json.dumps(values.params), "untrusted": json.dumps(values.untrusted)}
         # Work that may not count is shown, but has to be chosen.
         reason = "paused" if rule.is_dated else "not-started"
         return {"piece": piece.document(), "reason": reason, "follower": start} if piece else {}

@@ -12,6 +12,7 @@ from common.domain.errors import InvalidJob, InvalidSchedule, InvalidWorkflow, R
 from common.features.schedules.runs import PendingRun
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
+from common.features.stage5.jobs.periods import PERIOD_TYPES
 from common.features.stage5.teams.names import Names
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import check_use, returned_type
@@ -23,7 +24,6 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import own_schedule, why_id_is_taken
 from stage5_ops.automation.jobs.parameter_uses import type_of
 from stage5_ops.automation.jobs.parameters import Parameter
-from stage5_ops.automation.jobs.protection import NAMED
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run, why_not_on_each
 from stage5_ops.automation.jobs.references.step_types import check_default, check_inner_steps, why_values_misfit
@@ -31,7 +31,7 @@ from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
 from stage5_ops.base.project_refusals import foreign_job
-from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.jobs import JobHash, jobs_named_in, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
 
 SHOWN = 5
@@ -135,7 +135,7 @@ def _circles(store: TaskStore, lookup: Lookup, jobs: Mapping[str, Job | None]) -
     @cache
     def started(job_id: str) -> list[str]:
         followers = [name for name in JobStore(store).followers(job_id) if name not in jobs]
-        followers += [name for name, new in jobs.items() if new and new.after and new.after.job == job_id]
+        followers += [name for name, new in jobs.items() if new and new.after and job_id in new.after.jobs]
         return [*followers, *(job.step_jobs if (job := job_of(job_id)) else ())]
 
     for name, new in jobs.items():
@@ -216,27 +216,30 @@ def _of_job(lookup: Lookup, job_id: str, job: Job) -> str:
             return f"workflow.tasks.{name}: {why}"
     if job.workflow and (why := why_values_misfit(lookup, job.workflow, job.params, storing=True)):
         return f"workflow.{why}"
-    if job.after and (why := _of_after(lookup, job, job.after)):
-        return f"after.{why}"
+    for leader in job.after.jobs if job.after else ():
+        if job.after and (why := _of_after(lookup, job, job.after, leader)):
+            return f"after.{why}"
     why = _of_schedule(lookup, job_id, own_schedule(job_id, job))
     return why and f"schedule: {why}"
 
 
-def _of_after(lookup: Lookup, job: Job, after: After) -> str:
+def _of_after(lookup: Lookup, job: Job, after: After, leader: str) -> str:
     try:
-        first = find(lookup, after.job).job
+        first = find(lookup, leader).job
     except (InvalidWorkflow, InvalidJob) as error:
         return f"job: {error}"
     late = {name: reference for name, reference in after.references.items() if name in job.params}
-    known = {name: parameter for name, parameter in job.params.items() if name not in late}
+    # These get the leader's period. rule_mistakes.py checks that it has one.
+    periods = [name for name in job.params.keys() - after.params.keys() if job.params[name].type in PERIOD_TYPES]
+    known = {name: parameter for name, parameter in job.params.items() if name not in (*late, *periods)}
     problems = problems_of(known, {name: value for name, value in after.params.items() if name not in late})
-    tasks = first.workflow.tasks if first.workflow else {after.job: WorkflowTaskSpec.model_construct(job=after.job)}
+    tasks = first.workflow.tasks if first.workflow else {leader: WorkflowTaskSpec.model_construct(job=leader)}
     for name, reference in ((name, link) for name, first_choice in late.items() for link in first_choice.chain):
         source = reference.task or reference.param
         word, sources = ("task", [*tasks]) if reference.task else ("parameter", [*first.params])
         try:
             if source not in sources:
-                problems[name] = f"the job {after.job!r} has no {word} {source!r}; it has {listed(sources) or 'none'}"
+                problems[name] = f"the job {leader!r} has no {word} {source!r}; it has {listed(sources) or 'none'}"
             elif reference.task:
                 check_inner_steps(lookup, tasks[source], reference.at)
                 named = lookup(job_id) if (job_id := tasks[source].job) else None
@@ -319,7 +322,5 @@ def _mentioning(ids: Sequence[str], records: Sequence[JobHash | StoredSchedule],
     """Return those whose definition may name one of the jobs. Validating thousands of them would take seconds."""
     specs = (record.spec_json for record in records)
     return [
-        object_id
-        for object_id, spec in zip(ids, specs, strict=True)
-        if not set(NAMED.findall(spec)).isdisjoint(job_ids)
+        object_id for object_id, spec in zip(ids, specs, strict=True) if not jobs_named_in(spec).isdisjoint(job_ids)
     ]

@@ -43,5 +43,5 @@ def _of_part(part: object) -> Iterator[Reference]:
     elif isinstance(part, Timetable) and part.calendar:
         yield Reference("calendar", part.calendar)
     elif isinstance(part, Job):
-        yield from [Reference("job", part.after.job)] if part.after else ()
+        yield from (Reference("job", leader) for leader in (part.after.jobs if part.after else ()))
         yield from [Reference("secret", part.hook.secret)] if part.hook else ()

@@ -1,23 +1,30 @@
 -- What put_job and delete_job have in common.
 local Followers = require 'stage5_ops.automation.jobs.flows.scripts.followers'
 local JobSchedules = require 'stage5_ops.automation.jobs.scripts.job_schedules'
+local Leaders = require 'stage5_ops.automation.jobs.scripts.leaders'
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
 local WorkChanges = require 'stage5_ops.automation.open_work.scripts.changes'
 
--- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
-local function index_follower(id, old_summary, new_summary)
-  local old, new = (decoded(old_summary).after or {}).job, (decoded(new_summary).after or {}).job
-  if old and old ~= new then
-    redis.call('SREM', space .. 'job:' .. old .. ':followers', id)
-    for _, member in ipairs(redis.call('HKEYS', space .. 'after:troubles')) do
-      if string.match(member, '^%S+') == id then
-        Followers.drop_due_follower(member)
-      end
+local function drop_failed_starts(id)
+  for _, member in ipairs(redis.call('HKEYS', space .. 'after:troubles')) do
+    if string.match(member, '^%S+') == id then
+      Followers.drop_due_follower(member)
     end
   end
-  if new then
-    redis.call('SADD', space .. 'job:' .. new .. ':followers', id)
+end
+
+-- Called when the summary of a job changes. If it stops following a job, its starts that have failed are dropped.
+local function index_follower(id, old_summary, new_summary)
+  local new = Leaders.leaders_in(new_summary)
+  for leader in pairs(Leaders.leaders_in(old_summary)) do
+    if not new[leader] then
+      redis.call('SREM', space .. 'job:' .. leader .. ':followers', id)
+      drop_failed_starts(id)
+    end
+  end
+  for leader in pairs(new) do
+    redis.call('SADD', space .. 'job:' .. leader .. ':followers', id)
   end
 end
 

@@ -11,6 +11,7 @@ from functools import cached_property
 from common.domain.errors import InvalidJob, InvalidSchedule
 from common.features.schedules.store import StoredSchedule
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore
@@ -98,11 +99,7 @@ class RunSorter:
     def _follows(self, schedule_id: str) -> bool:
         """Return whether the schedule still starts the job, through any number of followers."""
         (schedule,) = self._store.schedules([schedule_id])
-        followed = set()
-        job = self._job(self._series.job_id)
-        while job and job.after and job.after.job not in followed:
-            followed.add(job.after.job)
-            job = self._job(job.after.job)
+        followed = Chains(self._store).leaders(self._series.job_id)
         return schedule is not None and Series.of_schedule(schedule).job_id in followed
 
     def _job(self, job_id: str) -> Job | None:

@@ -62,7 +62,9 @@ class DayWork(TypedDict):
     otherSuccesses: NotRequired[list[OtherSuccess]]
     """Only a person knows whether one of these has done this work."""
     waitsFor: NotRequired[str]
-    """With the reason `leader`: the job that it follows, if the caller may see it."""
+    """The job whose work it waits for, if the caller may see that job."""
+    waitsForPeriod: NotRequired[str]
+    """The hour, day or month of that work."""
     pausedBy: NotRequired[str]
     pauseReason: NotRequired[str]
     """Who made the pause that has left it out, and why, if that is known. Runners get neither."""
@@ -80,6 +82,8 @@ class Day(TypedDict):
     """How many of them are open or unknown."""
     repairable: bool
     """Whether a repair can take some of its work."""
+    waitsFor: NotRequired[str]
+    """The job whose work its most urgent work waits for."""
 
 
 class ScheduleDays(TypedDict):
@@ -99,6 +103,8 @@ class JobDays(TypedDict):
     kind: OwnerKind
     follows: str | None
     """The job above it in the table that it follows."""
+    inputs: NotRequired[list[str]]
+    """All jobs that it follows, if there are several."""
     depth: int
     """How many jobs it follows, directly or not."""
     olderNotDone: int

@@ -1,7 +1,7 @@
 """Puts the records of a job into the columns of their days, and says why the other days are empty."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import NamedTuple
@@ -34,6 +34,8 @@ class View:
     schedule: Callable[[str], StoredSchedule | None]
     due_starts: Mapping[tuple[str, str], bool]
     """See DayStore.due_starts."""
+    visible: Collection[str]
+    """The jobs that the caller may see."""
 
 
 class Entry(NamedTuple):
@@ -48,14 +50,17 @@ class Entry(NamedTuple):
 
 
 class Row:
-    """The days of one job. `leader` is the row of the job that it follows, if the days of that one count."""
+    """The days of one job. `leaders` are the rows of the jobs that it follows, if their days count.
+
+    A month is shown on each of its days.
+    """
 
     def __init__(
-        self, stored: StoredRule, records: Iterable[Record], leader: Row | None, view: View, sees: Sees
+        self, stored: StoredRule, records: Iterable[Record], leaders: Sequence[Row], view: View, sees: Sees
     ) -> None:
         self.rule = stored.rule
         self._stored = stored
-        self._leader = leader
+        leader = self._leader = next(iter(leaders), None)
         self._view = view
         self._sees = sees
         self._created = to_seconds(self.rule.created_at)
@@ -64,12 +69,13 @@ class Row:
         for record in records:
             if record.status:
                 self._add_record(record)
-        for followed in leader.all_entries() if leader else ():
+        for followed in (entry for row in leaders for entry in row.all_entries()):
             self._add_unstarted(followed)
 
     def count_open_before(self, day: str) -> int:
         """Return how much of the work that it was given is open, and belongs to an earlier day."""
-        return sum(bool(entry.work["choice"]) for entry in self.all_entries() if entry.piece.period.day < day)
+        first = self._column(day)
+        return sum(bool(entry.work["choice"]) for entry in self.all_entries() if entry.piece.period.day < first)
 
     def work_of(self, day: str, schedule_id: str = "") -> list[DayWork]:
         """Return the work of a day, the most urgent first, or else one entry that says why it has none.
@@ -79,10 +85,11 @@ class Row:
         rows = {series.schedule_ids[0]: key for key, series in self.series.items()} | {OTHER_WORK: OTHER_WORK}
         if schedule_id in rows and len(self.series) > 1:
             return self.work_of_series(day, rows[schedule_id])
-        found = sorted((entry.work for entry in self._entries[day]), key=urgency)
+        found = sorted((entry.work for entry in self._entries[self._column(day)]), key=urgency)
         if not found:
             return [self._explanation(day, list(self.series.values()))]
-        may_lack_records = self.rule.unit == "time" or len(found) < len(self.series)
+        has_several = self.rule.unit == "time" or self.rule.period_type == "hour"
+        may_lack_records = has_several or len(found) < len(self.series)
         if not (may_lack_records and self._is_dropped(day)):
             return found
         # The rest of its work may have been among the dropped records, so the day must not look done.
@@ -110,10 +117,21 @@ class Row:
         """Return the work of all days, for the rows of its followers."""
         return [entry for entries in self._entries.values() for entry in entries]
 
+    def _column(self, day: str) -> str:
+        """Return the day of the work that is shown on this one."""
+        return f"{day[:7]}-01" if self.rule.period_type == "month" else day
+
+    def _name_input(self, work: DayWork, job_id: str, period: str) -> None:
+        if job_id in self._view.visible:
+            work["waitsFor"] = job_id
+            work["waitsForPeriod"] = period
+
     def _add_record(self, record: Record) -> None:
         work = recorded_work(record, self._sees)
         if record.status == "waiting" and self._is_overdue(record.piece):
             set_reason(work, "overdue")
+        if waits_for := record.waits_for:
+            self._name_input(work, waits_for["jobId"], waits_for["period"])
         success = record.fields.get("success", {}).get("run", "")
         owed_since = max(record.open_since, record.piece.planned_at)
         self._entries[record.piece.period.day].append(Entry(record.piece, work, owed_since, success))
@@ -138,11 +156,12 @@ class Row:
             return
         entries = self._entries[piece.period.day]
         # Only a run of the leader has the values that come from its steps.
-        lacks_values = None in given_by_leader(self.rule, followed.piece.params).values()
+        lacks_values = not self.rule.inputs and None in given_by_leader(self.rule, followed.piece.params).values()
         if any(lacks_values or entry.piece.work_id == piece.work_id for entry in entries):
             return
         if waits:
             work = without_record("leader") | {"state": followed.work["state"]}
+            self._name_input(work, followed.piece.job_id, followed.piece.period.label or followed.piece.period.day)
         else:
             work = without_record("not-started" if start_has_failed else "waiting")
         work["params"] = dict(piece.params) if self._sees(piece.planned_at) else {}
@@ -150,7 +169,7 @@ class Row:
 
     def work_of_series(self, day: str, key: str) -> list[DayWork]:
         """Like `work_of`, for one of `series` or for OTHER_WORK."""
-        found = [entry.work for entry in self._entries[day] if self._row_of(entry.piece) == key]
+        found = [entry.work for entry in self._entries[self._column(day)] if self._row_of(entry.piece) == key]
         if found:
             return sorted(found, key=urgency)
         if key == OTHER_WORK:
@@ -179,10 +198,11 @@ class Row:
         return work
 
     def _reasons(self, day: date, all_series: Sequence[Series]) -> Iterator[DayReason]:
+        column = date.fromisoformat(self._column(str(day)))
         if self.rule.leader and not owes_each_day(self.rule):
             yield "no-time"
         for series in all_series:
-            yield from (self._why_not_scheduled(day, times) for times in series.times)
+            yield from (self._why_not_scheduled(column, times) for times in series.times)
             yield from (self._why_not_followed(day - ahead, key) for key, ahead in series.followed.items())
 
     def _why_not_scheduled(self, day: date, times: Times) -> DayReason:

@@ -42,7 +42,7 @@ def series_of(rule: Rule, of_leader: Mapping[str, Series], calendars: CalendarLo
         if own := follower_piece(rule, followed.sample):
             series = found.setdefault(own.series, Series(own))
             series.schedule_ids += followed.schedule_ids
-            series.followed[key] = _days_ahead(own, followed.sample)
+            series.followed[key] = timedelta() if rule.period_type == "month" else _days_ahead(own, followed.sample)
     return found
 
 

@@ -31,8 +31,8 @@ WorkOfRun = Mapping[str, Any]
 class Index:
     """The jobs whose days count."""
 
-    leaders: Mapping[str, str]
-    """Each of them, with the job that it follows, or ''."""
+    leaders: Mapping[str, Sequence[str]]
+    """Each of them, with the jobs that it follows."""
     scheduled: frozenset[str]
     """The jobs that have a schedule."""
     owing: frozenset[str]
@@ -56,7 +56,7 @@ class DayStore:
         with redis_errors():
             leaders: dict[Any, Any] = self._redis.hgetall(self._keys.namespace + DATED)
         return Index(
-            leaders,
+            {job_id: named.split() for job_id, named in leaders.items()},
             self._scheduled([job_id for job_id, leader in leaders.items() if not leader]),
             frozenset(self._records.job_ids(OPEN_LISTS)),
             frozenset(self._records.job_ids(CERTAIN_LISTS)),
@@ -65,16 +65,17 @@ class DayStore:
 
     def records(self, rule: Rule, first: date, last: date) -> list[Record]:
         """Return the records of these days, and some of the days around them."""
-        found = self._records.between(rule.job_id, str(first - MARGIN), str(last + MARGIN))
+        found = self._records.between(rule.job_id, str(_first_read(rule, first)), str(last + MARGIN))
         return self._records.with_other_successes(rule, found)
 
-    def count_open_before(self, job_id: str, first: date) -> int:
+    def count_open_before(self, rule: Rule, first: date) -> int:
         """Return how much open work is too old for `records` to return it, or has no day."""
+        job_id = rule.job_id
         (lists,) = self._records.listed([job_id], OPEN_LISTS, ALL)
         work_ids = [work_id for listed in lists.values() for work_id, _ in listed]
         with redis_errors():
             positions = self._redis.zmscore(work_key(self._keys, job_id, "periods"), work_ids) if work_ids else []
-        border = start_in_utc(str(first - MARGIN)) * 1000
+        border = start_in_utc(str(_first_read(rule, first))) * 1000
         return sum(position is None or position < border for position in positions)
 
     def due_starts(self) -> dict[tuple[str, str], bool]:
@@ -111,3 +112,7 @@ class DayStore:
         waiting = RuleStore(self._store).read(self._records.job_ids(["waiting"])) if late else []
         rules = (stored.rule for stored in waiting)
         return frozenset(rule.job_id for rule in rules if any(each.schedule_id in late for each in rule.schedules))
+
+
+def _first_read(rule: Rule, first: date) -> date:
+    return (first.replace(day=1) if rule.period_type == "month" else first) - MARGIN

@@ -32,10 +32,11 @@ _REASONS = {
     "schedule-paused": "left out by a paused schedule",
     "schedule-changed": "lost by a change of its schedule",
     "not-started": "not started by the job that it follows",
+    "outdated": "outdated, because an input was redone",
     "overdue": "not started by a scheduler yet",
     "leader": "waiting for the job that it follows",
 }
-_TO_CHOOSE = ("cancelled", "missed", "schedule-paused", "schedule-changed", "not-started")
+_TO_CHOOSE = ("cancelled", "missed", "schedule-paused", "schedule-changed", "not-started", "outdated")
 
 
 def read_table(api: Http, job_id: str, until: str) -> DayTable:
@@ -106,10 +107,18 @@ def _not_done(row: JobDays) -> Iterator[str]:
     """Yield texts like `2027-03-02 to 2027-03-04 missed`."""
     if row["olderNotDone"]:
         yield f"{row['olderNotDone']:,} before {row['days'][0]['day']}"
-    for reason, group in groupby(row["days"], lambda day: day["reason"] if day["state"] in NOT_DONE else None):
+    for why, group in groupby(row["days"], _why_not_done):
         first, *rest = (day["day"] for day in group)
-        if reason:
-            yield f"{f'{first} to {rest[-1]}' if rest else first} {_REASONS.get(reason, reason)}"
+        if why:
+            yield f"{f'{first} to {rest[-1]}' if rest else first} {why}"
+
+
+def _why_not_done(day: Day) -> str:
+    reason = day["reason"] or ""
+    if "waitsFor" in day and reason in ("leader", "later"):
+        return f"waiting for {day['waitsFor']}"
+    why = _REASONS.get(reason, reason) if day["state"] in NOT_DONE else ""
+    return f"{why}, and waiting for {day['waitsFor']}" if why and "waitsFor" in day else why
 
 
 def _advice(table: DayTable, *, of_one_job: bool) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Turns records into the work and the cells of the table of days."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import get_args
+from typing import cast, get_args
 
 from stage5_ops.automation.open_work.days.model import NOT_DONE, Day, DayReason, DayState, DayWork, OtherSuccess
 from stage5_ops.automation.open_work.days.store import WorkOfRun
@@ -35,25 +35,30 @@ def recorded_work(record: Record, sees: Sees) -> DayWork:
     work = without_record(None)
     work["workId"] = record.piece.work_id
     work["plannedAt"] = record.piece.planned_at
-    match status:
-        case "done" | "closed" | "running":
-            work["state"] = "done-twice" if is_repeated else status
-        case "":
-            pass
-        case _:
-            set_reason(work, status)
+    if status in ("done", "closed", "running"):
+        work["state"] = "done-twice" if is_repeated else cast(DayState, status)
+    else:
+        set_reason(work, _reason_of(record))
     if status == "done" and not is_repeated:
         # An hourly job with `day: today` does the same work at each of its times.
         work["count"] = max(1, int(fields.get("times", 1)))
     if status == "closed" and sees(fields["decidedAt"]):
         work["closed"] = record.closing
-    if work["state"] in NOT_DONE:
+    if work["state"] in NOT_DONE and status != "blocked":
         work["choice"] = f"{record.piece.job_id}/{record.piece.work_id}"
     if is_seen:
         _add_details(work, record, runs)
     if is_seen and record.other_success and sees(record.other_success.fields["decidedAt"]):
         work["otherSuccesses"] = _other_successes(record, record.other_success)
     return work
+
+
+def _reason_of(record: Record) -> DayReason:
+    if record.status != "blocked":
+        return cast(DayReason, record.status)
+    if not record.waits_for:
+        return "waiting"
+    return "leader" if record.waits_for["state"] == "open" else "later"
 
 
 def without_record(reason: DayReason | None, count: int = 1) -> DayWork:
@@ -79,7 +84,7 @@ def urgency(work: DayWork) -> tuple[int, str, str]:
 
 def cell_of(day: str, pieces: Sequence[DayWork]) -> Day:
     """Return the cell for some work, of which the most urgent comes first."""
-    return Day(
+    cell = Day(
         day=day,
         state=pieces[0]["state"],
         reason=pieces[0]["reason"],
@@ -87,6 +92,9 @@ def cell_of(day: str, pieces: Sequence[DayWork]) -> Day:
         notDone=sum(work["state"] in NOT_DONE for work in pieces),
         repairable=any(work["choice"] for work in pieces),
     )
+    if "waitsFor" in pieces[0]:
+        cell["waitsFor"] = pieces[0]["waitsFor"]
+    return cell
 
 
 def newest_first(job_id: str, runs: Iterable[WorkOfRun], known: Iterable[WorkRun] = ()) -> list[WorkRun]:

@@ -15,11 +15,10 @@ from typing import Any, NamedTuple
 from common.features.schedules.stage5 import CalendarLookup
 from common.features.schedules.timing import Timing, parse_time
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.open_work.rules.periods import DayCount, day_at, first_time_of
+from stage5_ops.automation.open_work.rules.periods import HOUR, DayCount, first_time_in, first_time_of, moved, period_at
 from stage5_ops.automation.open_work.rules.pieces import Piece, scheduled_piece, under_rule
 from stage5_ops.automation.open_work.rules.rule import Rule, RuleSchedule
 
-HOUR = 3600
 MOST_TIMES = 20_000
 """How many times of a schedule one update goes through, if each is work of its own."""
 
@@ -36,33 +35,44 @@ class Due(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Times:
-    """The times of a schedule, and how they become days."""
+    """The times of a schedule, and how they become periods."""
 
     schedule: RuleSchedule
     timing: Timing
     counts: Sequence[DayCount]
 
     def of_day(self, day: date, after: float = 0) -> Iterator[int]:
-        """Yield the times that work on a day."""
-        start = first_time_of(day, self.counts)
+        """Yield the times whose periods begin on a day."""
         end = first_time_of(day + timedelta(days=1), self.counts)
-        return takewhile(lambda time: time < end, self.timing.times(max(start - 1, int(after))))
+        return self._between(max(first_time_of(day, self.counts) - 1, after), end)
 
-    def runs_of_day(self, day: date, after: float = 0) -> list[int]:
-        """Return the first two times for a day. If summer time gives a daily schedule two, only the first counts."""
-        times = list(islice(self.of_day(day), 2))
-        if times[1:] and times[1] - times[0] >= 23 * HOUR:
+    def of_period(self, period: str, after: float = 0) -> Iterator[int]:
+        """Yield the times that work on an hour, a day or a month."""
+        end = first_time_in(moved(period, 1), self.counts)
+        return self._between(max(first_time_in(period, self.counts) - 1, after), end)
+
+    def runs_of(self, period: str, after: float = 0) -> list[int]:
+        """Return the first two times for a period. If summer time gives a daily schedule two, only the first counts."""
+        times = list(islice(self.of_period(period), 2))
+        if self._counts_days and times[1:] and times[1] - times[0] >= 23 * HOUR:
             return [time for time in times[:1] if time > after]
-        return list(islice(self.of_day(day, after), 2))
+        return list(islice(self.of_period(period, after), 2))
 
-    def last_of_day(self, day: date) -> int | None:
-        """Return the last time for a day. A day that summer time has taken from a daily schedule gets its start."""
-        if last := deque(self.of_day(day), maxlen=1):
+    def last_of(self, period: str) -> int | None:
+        """Return the last time for a period. A day that summer time has taken from a daily schedule gets its start."""
+        if last := deque(self.of_period(period), maxlen=1):
             return last[0]
-        start = first_time_of(day, self.counts)
+        start = first_time_in(period, self.counts)
         before, *after = [*islice(self.timing.times(start - 2 * HOUR), 2)] or [start]
         is_skipped = before < start and after and after[0] - before <= 25 * HOUR
-        return start if is_skipped else None
+        return start if is_skipped and self._counts_days else None
+
+    @property
+    def _counts_days(self) -> bool:
+        return self.counts[0].type == "date"
+
+    def _between(self, after: float, end: int) -> Iterator[int]:
+        return takewhile(lambda time: time < end, self.timing.times(int(after)))
 
 
 class Progress(NamedTuple):
@@ -88,7 +98,7 @@ def times_by_series(rule: Rule, calendars: CalendarLookup, now: float) -> dict[s
 def passed_since(rule: Rule, marks: Marks, calendars: CalendarLookup, now: float) -> Progress:
     """Return the work from the marks on whose times have passed. A series without a mark owes nothing yet."""
     passed: list[Due] = []
-    moved = dict(marks)
+    new_marks = dict(marks)
     next_times = []
     for series, schedules in times_by_series(rule, calendars, now).items():
         mark = Piece.parse(marks[series]) if series in marks else None
@@ -96,30 +106,31 @@ def passed_since(rule: Rule, marks: Marks, calendars: CalendarLookup, now: float
         following = [Due(time, each.schedule) for each in schedules if (time := each.timing.next(int(until)))]
         next_times += [due.time for due in following]
         # After its last time, a schedule would go on tomorrow.
-        coming = following or [Due(int(now) + 24 * HOUR, each.schedule) for each in schedules]
+        coming = following or [Due(_tomorrow(each, now), each.schedule) for each in schedules]
         new_mark = min((scheduled_piece(rule, due.schedule, due.time) for due in coming), key=_label)
-        moved[series] = new_mark.document()
+        new_marks[series] = new_mark.document()
         if mark and rule.unit == "time":
             passed += _times_between(schedules, parse_time(_label(mark)), until)
         elif mark:
-            passed += _days_between(schedules, _label(mark), _label(new_mark), now)
-            passed += _begun_day(schedules, mark, _label(new_mark), now) if rule.mode == "once" else []
-    return Progress(passed, moved, min(next_times, default=None))
+            passed += _periods_between(schedules, _label(mark), _label(new_mark), now)
+            passed += _begun_period(schedules, mark, _label(new_mark), now) if rule.mode == "once" else []
+    return Progress(passed, new_marks, min(next_times, default=None))
 
 
 def marks_under_rule(old: Rule, new: Rule, marks: Marks, now: float) -> dict[str, Any]:
     """Return the marks for a changed rule. A series with edited values takes over the mark from before the edit."""
-    if not new.is_dated or (old.unit != new.unit and not new.is_removed):
+    has_other_periods = (old.unit, old.period_type) != (new.unit, new.period_type)
+    if not new.is_dated or (has_other_periods and not new.is_removed):
         return {}
-    moved = {}
+    kept = {}
     for piece in sorted((under_rule(new, Piece.parse(mark)) for mark in marks.values()), key=_label, reverse=True):
         if piece.period.label:
-            moved[piece.series] = piece
+            kept[piece.series] = piece
     before = {under_rule(new, scheduled_piece(old, schedule, now)).series for schedule in old.schedules}
     after = {scheduled_piece(new, schedule, now).series for schedule in new.schedules}
-    if ended := [moved[series] for series in before - after if series in moved]:
-        moved |= dict.fromkeys(after - before - moved.keys(), min(ended, key=_label))
-    return {series: piece.document() for series, piece in moved.items()}
+    if ended := [kept[series] for series in before - after if series in kept]:
+        kept |= dict.fromkeys(after - before - kept.keys(), min(ended, key=_label))
+    return {series: piece.document() for series, piece in kept.items()}
 
 
 def asked_with_other_values(before: Marks, after: Marks) -> list[Piece]:
@@ -151,22 +162,29 @@ def _times_between(schedules: Sequence[Times], first: int, last: float) -> Itera
             yield Due(time, each.schedule)
 
 
-def _begun_day(schedules: Sequence[Times], mark: Piece, day: str, now: float) -> list[Due]:
-    """Return the first time since the mark of a day that has further times. With `once`, that one does the day."""
-    if day < _label(mark):
+def _tomorrow(times: Times, now: float) -> int:
+    """Return a time in the next period."""
+    if times.counts[0].type == "date":
+        return int(now) + 24 * HOUR
+    return first_time_in(moved(period_at(now, times.counts), 1), times.counts)
+
+
+def _begun_period(schedules: Sequence[Times], mark: Piece, period: str, now: float) -> list[Due]:
+    """Return the first time since the mark of a period that has further times. With `once`, that one does it."""
+    if period < _label(mark):
         return []
     after = to_seconds(mark.planned_at) - 1 if mark.planned_at else 0
-    first = (next(each.of_day(date.fromisoformat(day), after), None) for each in schedules)
+    first = (next(each.of_period(period, after), None) for each in schedules)
     passed = [Due(time, each.schedule) for time, each in zip(first, schedules, strict=True) if time and time <= now]
     return sorted(passed, key=lambda due: due.time)[:1]
 
 
-def _days_between(schedules: Sequence[Times], first: str, end: str, now: float) -> Iterator[Due]:
-    """Yield the last time of each day from `first` until before `end`."""
-    day = date.fromisoformat(first)
-    last_begun = max(day_at(now, each.counts) for each in schedules)
-    while str(day) < end and day <= last_begun:
-        times = [Due(time, each.schedule) for each in schedules if (time := each.last_of_day(day))]
+def _periods_between(schedules: Sequence[Times], first: str, end: str, now: float) -> Iterator[Due]:
+    """Yield the last time of each period from `first` until before `end`."""
+    period = first
+    last_begun = max(period_at(now, each.counts) for each in schedules)
+    while period < end and period <= last_begun:
+        times = [Due(time, each.schedule) for each in schedules if (time := each.last_of(period))]
         if times:
             yield max(times, key=lambda due: due.time)
-        day += timedelta(days=1)
+        period = moved(period, 1)

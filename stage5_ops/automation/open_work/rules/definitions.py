@@ -10,8 +10,10 @@ from typing import Any, Literal
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.timetable import Timetable
+from common.features.stage5.jobs.periods import PERIOD_TYPES, PeriodType, shift_of
 from stage5_ops.automation.open_work.model import Because
-from stage5_ops.automation.open_work.rules.periods import shifts_in
+from stage5_ops.automation.open_work.rules.leaders import inputs_of
+from stage5_ops.automation.open_work.rules.periods import items_of, shifts_in
 from stage5_ops.automation.open_work.rules.rule import Leader, Mode, Rule, RuleSchedule, StepDay
 
 Document = Mapping[str, Any]
@@ -57,14 +59,14 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
     """Return the rule for the definition of a job, or of a schedule without one. `old` is its rule until now."""
     params: Document = (definition.get("params") or {}) if old.kind == "job" else {}
     defaults = {name: parameter.get("default") for name, parameter in params.items()}
-    dates = [name for name, parameter in params.items() if _is_date(parameter)]
+    dates = [name for name, parameter in params.items() if period_type_of(parameter)]
     leader = Leader.model_validate(definition["after"]) if definition.get("after") else None
-    of_leader = sources.rule(leader.job) if leader else None
+    leaders = [sources.rule(job_id) for job_id in leader.jobs] if leader else []
     taken = {name: value for name, value in (leader.params if leader else {}).items() if isinstance(value, dict)}
 
     separate = [schedule for schedule in schedules if schedule.schedule_id != old.job_id]
     moved = [name for name in dates if name in old.moved or _gets_shift(name, defaults, separate)]
-    from_leader = [name for name in dates if _is_day_of(of_leader, taken.get(name))]
+    from_leader = [name for name in dates if _is_day_of(leaders, taken.get(name)) or _covers(name, definition)]
     own = [name for name in dates if name in moved or (name not in taken and _moves(name, params[name], definition))]
     days = [name for name in dates if name in from_leader or name in own]
     passed = [name for name in taken if name not in days]
@@ -78,13 +80,16 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
         keys = set(definition["once"])
     else:
         keys = {*old.keys, *(leader.params if leader else ()), *(name for each in schedules for name in each.params)}
-    step_days = () if mode != "all" or steps.has_each_time else sorted(steps.days, key=repr)
+    types = [period_type_of(params[name]) for name in days] or [day.type for day in steps.days]
+    period_type = next((shortest for shortest in PERIOD_TYPES if shortest in types), "date")
+    has_step_days = mode == "all" and not steps.has_each_time
+    step_days = sorted((day for day in steps.days if has_step_days and day.type == period_type), key=repr)
     # A follower with changing values has those to tell its runs apart.
     needs_time = mode == "all" and not (days or step_days) and (steps.reads_time or not passed)
     is_daily = not leader and (_has_one_time_a_day(schedules, sources.now) if schedules else old.unit != "time")
     unit: Literal["day", "time"] = "day" if is_daily else "time"
-    leaders = [of_leader.job_id, *of_leader.sources] if of_leader else []
-    return Rule(
+    above = [job_id for of_leader in leaders for job_id in (of_leader.job_id, *of_leader.sources)]
+    rule = Rule(
         job_id=old.job_id,
         kind=old.kind,
         created_at=old.created_at,
@@ -93,6 +98,7 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
         defaults=defaults,
         dates=tuple(dates),
         days=tuple(sorted(days)),
+        period_type=period_type if days or step_days else "date",
         moved=tuple(moved),
         passed=tuple(passed),
         keys=tuple(sorted(keys.difference(days, old.days if mode != "once" else ()))),
@@ -101,8 +107,11 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
         timezone=(definition.get("timezone") or "") if old.kind == "job" else "",
         schedules=tuple(schedules),
         leader=leader,
-        sources=tuple(sorted({*steps.jobs, *leaders} - {old.job_id})),
+        needs_inputs=len(leaders) > 1 or any(_covers(name, definition) for name in dates),
+        sources=tuple(sorted({*steps.jobs, *above} - {old.job_id})),
     )
+    has_date_list = any(params[name].get("type") == "list" for name in days)
+    return rule if has_date_list else rule.model_copy(update={"inputs": inputs_of(rule, leaders)})
 
 
 def _because(definition: Document, from_leader: Sequence[str], own: Sequence[str], steps: _Steps) -> Because | None:
@@ -123,17 +132,30 @@ def _mode(definition: Document, because: Because) -> Mode:
     return "last" if definition.get("repair") == "last" or because in ("no-date", "unclear") else "all"
 
 
-def _is_date(parameter: Document) -> bool:
-    return "date" in (parameter.get("type"), parameter.get("of"))
+def period_type_of(parameter: Document) -> PeriodType | None:
+    """Return whether a parameter, or each of its items, is an hour, a date or a month."""
+    return next((name for name in PERIOD_TYPES if name in (parameter.get("type"), parameter.get("of"))), None)
 
 
 def _gets_shift(name: str, defaults: Document, schedules: Iterable[RuleSchedule]) -> bool:
     return any(shifts_in(schedule.params.get(name, defaults[name])) for schedule in schedules)
 
 
-def _is_day_of(leader: Rule | None, reference: Document | None) -> bool:
-    """Return whether a reference takes a date from a step of the leader, or one of the leader's own days."""
-    return bool(leader and reference and ("task" in reference or reference.get("from") in leader.days))
+def _is_day_of(leaders: Sequence[Rule], reference: Document | None) -> bool:
+    """Return whether a reference takes a date from a step of a leader, or one of a leader's own days."""
+    if not reference:
+        return False
+    return any("task" in reference or reference.get("from") in leader.days for leader in leaders)
+
+
+def _covers(name: str, definition: Document) -> bool:
+    """Return whether this date gets the period of the job's leaders, because nothing else gives it a value."""
+    after = definition.get("after")
+    return bool(after) and _is_required(definition["params"][name]) and name not in (after.get("params") or {})
+
+
+def _is_required(parameter: Document) -> bool:
+    return parameter.get("default") is None and not parameter.get("optional")
 
 
 def _moves(name: str, parameter: Document, definition: Document) -> bool:
@@ -141,8 +163,7 @@ def _moves(name: str, parameter: Document, definition: Document) -> bool:
     default = parameter.get("default")
     if starters := [starter for starter in (definition.get("schedule"), definition.get("after")) if starter]:
         return any(shifts_in((starter.get("params") or {}).get(name, default)) for starter in starters)
-    is_required = default is None and not parameter.get("optional")
-    return is_required or bool(shifts_in(default))
+    return _is_required(parameter) or bool(shifts_in(default))
 
 
 def _tasks_of(definition: Document) -> list[Document]:
@@ -180,10 +201,12 @@ def _visit(definition: Document, steps: _Steps, sources: Sources) -> None:
 
 def _days_of_step(step: Document, job: Document, rule: Rule) -> list[StepDay]:
     values = rule.defaults | (step.get("params") or {})
+    shifts = (shift_of(item) for name in rule.dates for item in items_of(values[name]))
+    own_zone = job.get("timezone") or ""
     return [
-        StepDay(shift=shift, own_zone=job.get("timezone") or "", default_zone=rule.zone_for({}) or "UTC")
-        for name in rule.dates
-        for shift in shifts_in(values[name])
+        StepDay(shift=shift.periods, type=shift.type, own_zone=own_zone, default_zone=rule.zone_for({}) or "UTC")
+        for shift in shifts
+        if shift
     ]
 
 

@@ -3,23 +3,25 @@
 import json
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from datetime import date
 from typing import Any, Self
 
 from common.features.schedules.timing import format_time
 from common.features.stage5.jobs.parameter_values import as_text
+from common.features.stage5.jobs.periods import type_of_label
 from common.text.formatting import compact_json
 from common.text.timestamps import from_seconds
 from stage5_ops.automation.open_work.rules.periods import (
     DayCount,
     dates_among,
     day_at,
+    day_of,
+    distance,
     items_of,
+    period_at,
     shifts_in,
     start_in_utc,
 )
 from stage5_ops.automation.open_work.rules.rule import Params, Rule, RuleSchedule, digest
-from stage5_ops.base.work import DATE
 
 PLAIN_ID = "d0000000000000000"
 """The id of work without a period and keys. scripts/pieces.lua gives it to the runs of plain schedules."""
@@ -27,7 +29,7 @@ PLAIN_ID = "d0000000000000000"
 
 @dataclass(frozen=True, slots=True)
 class Period:
-    """Which day or time a run works on. The label is '' if only its keys tell it from other work."""
+    """Which hour, day, month or time a run works on. The label is '' if only its keys tell it from other work."""
 
     label: str = ""
     day: str = ""
@@ -134,8 +136,9 @@ def under_rule(rule: Rule, old: Piece) -> Piece:
     """Return work from an earlier rule with the id that it has now."""
     if old.keying == rule.keying and old.job_id == rule.job_id:
         return old
-    day = min(dates_among(old.params, rule.days), default="")
-    period = Period(day, day) if day else old.period
+    label = min(dates_among(old.params, rule.days), default="")
+    is_same = label == old.period.label and not old.period.is_due_time
+    period = _labelled(rule, label, rule.zone_for(old.params)) if label and not is_same else old.period
     if rule.mode == "once" and not rule.days:
         period = Period(day=old.period.day)
     piece = make_piece(rule, old.params, period, old.chosen, old.planned_at, old.schedule_id)
@@ -174,16 +177,20 @@ def make_piece(  # noqa: PLR0917
 
 def _period_of(rule: Rule, params: Params, moment: Moment) -> Period:
     if dates := dates_among(params, rule.days):
-        return Period(min(dates), min(dates))
+        return _labelled(rule, min(dates), moment.zone)
     if rule.step_days:
-        day = str(day_at(moment.time, rule.step_counts(moment.zone)))
-        return Period(day, day)
+        counts = rule.step_counts(moment.zone)
+        return Period(period_at(moment.time, counts), str(day_at(moment.time, counts)))
     if not (rule.is_dated and moment.planned):
         return Period()
     day = moment.day or str(day_at(moment.planned, [DayCount(moment.zone or "UTC")]))
     if not rule.unit:
         return Period(day=day)
     return Period(day if rule.unit == "day" else format_time(int(moment.planned)), day, is_due_time=True)
+
+
+def _labelled(rule: Rule, label: str, zone: str) -> Period:
+    return Period(label, day_of(label, rule.timezone or zone or "UTC"))
 
 
 def _chosen(rule: Rule, params: Params, period: Period) -> list[str]:
@@ -195,8 +202,7 @@ def _text(rule: Rule, name: str, params: Params, period: Period) -> str:
     if name not in params:
         return _usual(rule, name)
     if name in rule.days and (dates := dates_among(params, [name])):
-        first = date.fromisoformat(period.day)
-        return as_text([(date.fromisoformat(day) - first).days for day in dates])
+        return as_text([distance(period.label or period.day, label) for label in dates])
     return _plain_text(params[name])
 
 
@@ -215,4 +221,4 @@ def _plain_text(value: object) -> str:
 
 
 def _dates_of(params: Params) -> list[str]:
-    return [name for name, value in params.items() if isinstance(value, str) and DATE.fullmatch(value)]
+    return [name for name, value in params.items() if type_of_label(value)]

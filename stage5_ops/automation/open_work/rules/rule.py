@@ -11,8 +11,9 @@ from pydantic import BaseModel, ConfigDict
 from common.features.schedules.stage5 import CalendarLookup
 from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import Timing
+from common.features.stage5.jobs.periods import PeriodType, real_period
 from stage5_ops.automation.open_work.model import Because, OwnerKind, RepairRule
-from stage5_ops.automation.open_work.rules.periods import DayCount, day_at, shifts_in, with_real_dates
+from stage5_ops.automation.open_work.rules.periods import DayCount, local_time, shifts_in
 
 Params = Mapping[str, Any]
 Mode = Literal["last", "all", "once"]
@@ -43,9 +44,10 @@ class RuleSchedule(_Frozen):
 
 
 class StepDay(_Frozen):
-    """A `today` or `yesterday` that the job of a step gets."""
+    """A word like `today` or `last-month` that the job of a step gets."""
 
     shift: int
+    type: PeriodType = "date"
     own_zone: str
     """The `timezone` of that job, or ''."""
     default_zone: str
@@ -55,9 +57,26 @@ class StepDay(_Frozen):
 class Leader(_Frozen):
     """The field `after` of a job."""
 
-    job: str
+    job: str | tuple[str, ...]
     when: str = "success"
     params: dict[str, Any] = {}
+
+    @property
+    def jobs(self) -> tuple[str, ...]:
+        return (self.job,) if isinstance(self.job, str) else self.job
+
+
+class Inputs(_Frozen):
+    """How a follower takes its period from its leaders, if each of its pieces waits for theirs."""
+
+    jobs: tuple[str, ...]
+    """The leaders, by the ids that they have after any renaming."""
+    shift: int
+    """The distance of a leader's period from the current one. The follower's own words count from there."""
+    offset: int
+    """How many periods its piece is after the pieces of its leaders."""
+    zone: str
+    """The time zone of its first leader, or ''."""
 
 
 class Rule(_Frozen):
@@ -73,11 +92,13 @@ class Rule(_Frozen):
     defaults: dict[str, Any] = {}
     """The default of each parameter, as it is written; None without one."""
     dates: tuple[str, ...] = ()
-    """The parameters of the type `date`."""
+    """The parameters of the types `date`, `hour` and `month`."""
     days: tuple[str, ...] = ()
     """Those of them that give a run its period."""
+    period_type: PeriodType = "date"
+    """The type of its `days`, or else of its `step_days`."""
     moved: tuple[str, ...] = ()
-    """Those to which a separate schedule has ever given `today` or `yesterday`."""
+    """The `dates` to which a separate schedule has ever given a word like `today`."""
     passed: tuple[str, ...] = ()
     """The other parameters that get their value from its leader."""
     keys: tuple[str, ...] = ()
@@ -93,6 +114,10 @@ class Rule(_Frozen):
     schedules: tuple[RuleSchedule, ...] = ()
     """Its own schedule comes first."""
     leader: Leader | None = None
+    inputs: Inputs | None = None
+    """Without them, a follower starts after each run of its leader."""
+    needs_inputs: bool = False
+    """Whether it can't start without them: it has several leaders, or a date that only they can give."""
     sources: tuple[str, ...] = ()
     """The other jobs from whose definitions it was made."""
 
@@ -100,6 +125,24 @@ class Rule(_Frozen):
     def is_dated(self) -> bool:
         """Whether each piece of its work counts, so that it has a gate."""
         return self.mode != "last"
+
+    @property
+    def leaders(self) -> tuple[str, ...]:
+        """The jobs that it follows."""
+        return self.leader.jobs if self.leader else ()
+
+    @property
+    def has_periods(self) -> bool:
+        """Whether each piece of its work has a period, so that it can be an input."""
+        return self.is_dated and bool(self.days or self.step_days or self.unit)
+
+    @property
+    def shift(self) -> int | None:
+        """The distance of its period from the current one, as its schedule, its leaders or its defaults have it."""
+        if self.inputs:
+            return self.inputs.shift + self.inputs.offset
+        given = self.schedules[0].params if self.schedules else {}
+        return min((count.shift for count in self.counts_for(given, "UTC")), default=None)
 
     @property
     def is_only_manual(self) -> bool:
@@ -127,25 +170,30 @@ class Rule(_Frozen):
             return all(values.get(name) == theirs.get(name) for name in self.keys)
 
         schedule = next(filter(fits, self.schedules), next(iter(self.schedules), None))
-        return schedule.timetable.timezone if schedule else ""
+        if schedule:
+            return schedule.timetable.timezone
+        return self.inputs.zone if self.inputs else ""
 
     def values_at(self, time: float, zone: str, given: Params) -> dict[str, Any]:
         """Return all values of a run for this time, with defaults and real dates."""
-        today = day_at(time, [DayCount(self.timezone or zone or "UTC")])
+        local = local_time(time, self.timezone or zone or "UTC")
         values = {name: given.get(name, default) for name, default in self.defaults.items()}
-        return values | {name: with_real_dates(values[name], today) for name in self.dates}
+        return values | {name: real_period(values[name], local) for name in self.dates}
 
     def step_counts(self, zone: str) -> list[DayCount]:
         """Return how its steps count their days in a run with this zone, which can be ''."""
-        return [DayCount(step.own_zone or zone or step.default_zone, step.shift) for step in self.step_days]
+        return [DayCount(step.own_zone or zone or step.default_zone, step.shift, step.type) for step in self.step_days]
 
     def counts_of(self, schedule: RuleSchedule) -> list[DayCount]:
-        """Return how the times of a schedule become days; nothing if they don't, as with a fixed date."""
-        zone = schedule.timetable.timezone
-        values = self.defaults | schedule.params
+        """Return how the times of a schedule become periods; nothing if they don't, as with a fixed date."""
+        return self.counts_for(schedule.params, schedule.timetable.timezone)
+
+    def counts_for(self, given: Params, zone: str) -> list[DayCount]:
+        """Like `counts_of`, for runs with these values in this zone."""
+        values = self.defaults | dict(given)
         if any(values.get(name) for name in self.days):
             shifts = [shift for name in self.days for shift in shifts_in(values.get(name))]
-            return [DayCount(self.timezone or zone, min(shifts))] if shifts else []
+            return [DayCount(self.timezone or zone, min(shifts), self.period_type)] if shifts else []
         return self.step_counts(zone) or ([DayCount(zone)] if self.unit else [])
 
 

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any
 
 from common.domain.batches import batches
@@ -10,10 +11,12 @@ from common.domain.status import Answer
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.open_work.keys import BATCH, DUE, work_key
+from stage5_ops.automation.open_work.keys import BATCH, DATED, DUE, work_key
 from stage5_ops.automation.open_work.rules.rule import Rule, parse_rule
 
 SCRIPTS = "stage5_ops.automation.open_work.scripts"
+MOST_CHANGES = 2000
+"""How many changed inputs, and how many checks of inputs, one update handles."""
 _FIELDS = (
     *("rule", "changes", "changedAt", "wakes", "marks", "horizon", "since", "dropped", "keying"),
     *("renamedTo", "renamedFrom"),
@@ -98,6 +101,39 @@ class RuleStore:
             found: dict[Any, Any] = self._redis.hgetall(work_key(self._keys, job_id, "for-followers"))
         return found
 
+    def with_leaders(self, job_ids: Sequence[str]) -> list[str]:
+        """Return these jobs and all that they follow, directly or not. The farthest leaders come first."""
+        found = dict.fromkeys(job_ids)
+        level = list(found)
+        while level:
+            with redis_errors():
+                above = self._redis.hmget(self._keys.namespace + DATED, level)
+            level = sorted({leader for leaders in above for leader in str(leaders or "").split()} - found.keys())
+            found = dict.fromkeys(level) | found
+        return list(found)
+
+    def changed(self, job_id: str) -> dict[str, str]:
+        """Return the ids of some work whose change the job's followers have not seen, each with its count."""
+        with redis_errors():
+            found = self._redis.hscan_iter(work_key(self._keys, job_id, "changed"), count=MOST_CHANGES)
+            return {str(work_id): str(count) for work_id, count in islice(found, MOST_CHANGES)}
+
+    def to_check(self, job_id: str, now: float) -> list[str]:
+        """Return the ids of some work whose inputs have to be checked by now."""
+        key = work_key(self._keys, job_id, "to-check")
+        with redis_errors():
+            return list(map(str, self._redis.zrangebyscore(key, "-inf", now * 1000 + 1, 0, MOST_CHANGES)))
+
+    def note_inputs(self, stored: StoredRule, changes: Iterable[Mapping[str, Any]]) -> None:
+        """Tell pieces of a follower that their inputs have changed; see scripts/note_inputs.lua."""
+        for batch in batches(list(changes), BATCH):
+            self._call("note_inputs", stored, json.dumps(batch))
+
+    def check_inputs(self, stored: StoredRule, checks: Iterable[Mapping[str, Any]]) -> None:
+        """Store which inputs some pieces lack; see scripts/check_inputs.lua."""
+        for batch in batches(list(checks), BATCH):
+            self._call("check_inputs", stored, json.dumps(batch))
+
     def owe(self, stored: StoredRule, owed: Iterable[Mapping[str, Any]]) -> None:
         """Give a record to work that was due; see scripts/owe.lua."""
         for batch in batches(list(owed), BATCH):
@@ -115,7 +151,8 @@ class RuleStore:
             "keying": rule.keying,
             "because": rule.because,
             "isRemoved": rule.is_removed,
-            "leader": rule.leader.job if rule.leader else "",
+            "leader": " ".join(rule.leaders),
+            "hasInputs": bool(rule.inputs),
             "sources": rule.sources,
             "oldSources": stored.rule.sources,
             "zone": rule.zone_for({}),

@@ -31,11 +31,11 @@ end
 
 -- Removes all that is stored about the work of a job.
 local function forget(job)
-  for list in string.gmatch('failed paused schedule-paused undone waiting settled', '%S+') do
+  for _, list in ipairs(Records.LISTS) do
     redis.call('UNLINK', Records.key_of(job, 'list:' .. list))
     redis.call('ZREM', space .. 'works:listed:' .. list, job)
   end
-  for part in string.gmatch('records periods backfills for-followers', '%S+') do
+  for part in string.gmatch('records periods backfills for-followers changed to-check planned', '%S+') do
     redis.call('UNLINK', Records.key_of(job, part))
   end
   redis.call('UNLINK', Records.key_of(job))

@@ -1,6 +1,7 @@
 -- doubt_work: makes work unknown that was not done in the restored backup, because the old system may have done it since.
 -- Repeating it changes nothing.
 -- Returns the ids of its runs from the backup that have no task at work. The caller cancels them
+local Inputs = require 'stage5_ops.automation.open_work.scripts.inputs'
 local Outcomes = require 'stage5_ops.automation.open_work.scripts.outcomes'
 local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local Restores = require 'stage5_ops.automation.open_work.scripts.restores'
@@ -45,6 +46,7 @@ for _, id in ipairs(ids) do
   if record and is_undone_in_backup(record, runs) then
     Records.decide(record, 'unknown')
     record.owed, record.doubtedAt = true, restored_at
+    record.made, record.wanted = Inputs.count_success(), nil
     if runs[1] then
       local workflow, parent = hmget(space .. runs[1], 'workflow', 'parent')
       record.run, record.canRetry = Records.run_named(runs[1]), not (workflow or parent) or nil

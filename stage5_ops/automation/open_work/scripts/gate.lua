@@ -19,9 +19,12 @@ local ENGLISH = {
   closed = 'this work was closed with the note "%s"',
   unknown = 'this work may have been done by the old server after the backup, or before its schedule was changed',
   forgotten = 'this day is older than the records of its work',
+  outdated = '%s has done this work already, with an input that was redone since',
+  input = 'its input %s is not done',
 }
 local IDS = { done = 'once.done', running = 'once.running', partial = 'once.partial', interrupted = 'once.interrupted',
-  other = 'once.other', closed = 'once.closed', unknown = 'once.unknown', forgotten = 'once.forgotten' }
+  other = 'once.other', closed = 'once.closed', unknown = 'once.unknown', forgotten = 'once.forgotten',
+  outdated = 'once.outdated', input = 'once.input' }
 local IS_DOUBT = { interrupted = true, other = true, unknown = true, forgotten = true }
 
 local function is_outdated(piece)
@@ -47,6 +50,8 @@ local function state_of(record, piece, start)
     return 'done', record.success
   elseif record.state == 'closed' then
     return 'closed'
+  elseif record.state == 'outdated' and Records.mode_of(piece.job) == 'once' then
+    return 'outdated', record.success
   elseif record.state == 'unknown' then
     local was_interrupted = record.run and not record.doubtedAt
     return record.isForgotten and 'forgotten' or was_interrupted and 'interrupted' or 'unknown', record.run
@@ -54,6 +59,8 @@ local function state_of(record, piece, start)
     return 'other'
   elseif piece.outerState and record.state ~= 'done' and not start.own then
     return piece.outerState
+  elseif piece.openInput and not start.own then
+    return 'input'
   elseif partial and partial.run ~= start.own and not start.is_rerun and Records.mode_of(piece.job) == 'once' then
     return 'partial', partial
   elseif record.state ~= 'done' and start.asked_at and start.asked_at <= Restores.restored_at() then
@@ -90,7 +97,7 @@ local function obstacle(piece, start)
   end
   local note = record.state == 'closed' and record.closed.note or piece.outerNote
   return { state = state, job = piece.job, work = piece.id, run = run and run.run, note = note,
-    title = run and Records.title_of(piece.job, run) or piece.otherSuccess }
+    title = run and Records.title_of(piece.job, run) or state == 'input' and piece.openInput or piece.otherSuccess }
 end
 
 -- Returns an obstacle as a list of one phrase in JSON. common/features/stage5/jobs/once.py reads its values.
@@ -116,7 +123,7 @@ end
 -- Returns whether a person has chosen to run this work nevertheless, and uses up that choice.
 local function is_chosen(found, ticket)
   if ticket then
-    return IS_DOUBT[found.state]
+    return IS_DOUBT[found.state] or found.state == 'outdated'
   end
   local key = permit_key(found.job, found.work)
   return redis.call('GET', key) == caller() and redis.call('DEL', key) == 1
@@ -125,7 +132,7 @@ end
 -- Notes a start that was refused. If a schedule has asked for it, the work is owed, whichever run does it.
 local function note_refusal(found, piece)
   local record = Records.read_or_new(piece)
-  if (piece.otherSuccess or piece.outerState) and not piece.isOwed then
+  if (piece.otherSuccess or piece.outerState or piece.openInput) and not piece.isOwed then
     -- The doubt comes from another record, and nobody owes this work.
     return
   end

@@ -1,7 +1,7 @@
 -- Gives a record and its unfinished runs another piece, after a change of the job's keys or of its id.
 local Records = require 'stage5_ops.automation.open_work.scripts.records'
 
-local RANK = { done = 4, closed = 3, unknown = 2 }
+local RANK = { outdated = 5, done = 4, closed = 3, unknown = 2 }
 
 -- Returns the one of two records that stays if they get the same id. Work that may be done comes first.
 local function merged(one, other)
@@ -40,6 +40,9 @@ local function move_note_for_followers(job, id, piece)
     redis.call('HDEL', Records.key_of(job, 'for-followers'), id)
     redis.call('HSET', Records.key_of(piece.job, 'for-followers'), piece.id, started)
   end
+  if redis.call('HDEL', Records.key_of(job, 'changed'), id) == 1 then
+    redis.call('HINCRBY', Records.key_of(piece.job, 'changed'), piece.id, 1)
+  end
 end
 
 -- Its runs keep the names that they have under the old job.
@@ -69,7 +72,7 @@ local function move(record, piece)
     record.tick = 0
   end
   record.list = nil
-  Records.put(record)
+  Records.write(record)
 end
 
 return { move = move }

@@ -1,5 +1,6 @@
 -- Decides what the end of a run, or a rollback, does to the record of its work: the newest run that began decides.
 local Beginnings = require 'stage5_ops.automation.jobs.flows.scripts.beginnings'
+local Inputs = require 'stage5_ops.automation.open_work.scripts.inputs'
 local Owing = require 'stage5_ops.automation.open_work.scripts.owing'
 local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local Renames = require 'stage5_ops.automation.open_work.scripts.renames'
@@ -92,6 +93,7 @@ local function record_success(record, run, piece, at_tick)
     Records.put(record)
     return make_up_for_older(record, piece, planned_at)
   end
+  Inputs.on_success(record, run.run)
   Records.put(record)
   Records.pass_to_followers(record, hmget(key, 'followers'))
 end
@@ -170,7 +172,8 @@ local function record_done_by(name, piece)
   end
   for _, id in ipairs(Records.mode_of(job) ~= 'last' and ids or {}) do
     local record = Records.read(job, id)
-    if record and record.state == 'done' and record.success.run == name then
+    local is_done = record and (record.state == 'done' or record.state == 'outdated')
+    if is_done and record.success.run == name then
       return record
     end
   end

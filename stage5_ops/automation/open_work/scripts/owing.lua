@@ -71,7 +71,8 @@ local function takes_reason(record, owed, pause)
     return true
   end
   local is_new = not record.list and not record.isForgotten
-  local is_undecided = is_new or record.state == 'waiting' or record.state == 'not-started' and pause
+  local is_unstarted = record.state == 'not-started' and (pause or record.isBlocked)
+  local is_undecided = is_new or record.state == 'waiting' or is_unstarted
   return is_undecided and not Records.running(record.job, record.id)[1]
 end
 

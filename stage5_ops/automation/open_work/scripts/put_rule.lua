@@ -52,6 +52,10 @@ if was_last and (summary.because == 'declared' or is_dated) then
 end
 set_or_delete(key, 'since', is_dated and (hmget(key, 'since') or Time.stamp))
 Records.raise_horizon(job, summary.horizon)
+-- Its pieces may have other inputs now.
+local to_check = Records.key_of(job, 'to-check')
+local undone = Records.key_of(job, summary.hasInputs and 'list:undone' or 'list:blocked')
+redis.call('ZUNIONSTORE', to_check, 3, to_check, Records.key_of(job, 'list:blocked'), undone, 'WEIGHTS', 0, 0, 0)
 if hmget(space .. 'job:' .. job, 'revision') then
   set_or_delete(space .. 'job:' .. job, 'dayZone', summary.zone ~= '' and summary.zone)
 end

@@ -7,9 +7,10 @@ local KEPT_MS = 401 * 86400000
 local MOST_RUNNING = 200
 local may_drop = 200 -- How many more records this script may drop.
 
-local MAY_BE_DONE = { done = true, closed = true, unknown = true }
+local MAY_BE_DONE = { done = true, closed = true, outdated = true, unknown = true }
 local OWN_LIST = { failed = 'failed', superseded = 'failed', paused = 'paused', waiting = 'waiting',
   ['schedule-paused'] = 'schedule-paused' }
+local LISTS = { 'failed', 'paused', 'schedule-paused', 'undone', 'waiting', 'blocked', 'settled' }
 local OF_PIECE = { 'job', 'id', 'keying', 'period', 'day', 'isDueTime', 'position', 'params', 'chosen', 'series', 'variant' }
 local unfinished = space .. 'works:unfinished'
 
@@ -27,11 +28,14 @@ local function is_settled(record)
 end
 
 local function list_of(record)
+  if record.isBlocked then
+    return 'blocked'
+  end
   return (is_settled(record) or not record.owed) and 'settled' or OWN_LIST[record.state] or 'undone'
 end
 
 local function is_open(record)
-  return record ~= nil and list_of(record) ~= 'settled' and record.state ~= 'waiting'
+  return record ~= nil and list_of(record) ~= 'settled' and record.state ~= 'waiting' and not record.isBlocked
 end
 
 local function read(job, id)
@@ -127,7 +131,8 @@ local function trim(record)
   local job, key = record.job, key_of(record.job, 'list:' .. record.list)
   local mode = mode_of(job)
   local most_days = record.list == 'settled' and MOST_SETTLED_DAYS or MOST_OPEN_DAYS
-  local most = mode == 'last' and MOST_OF_LAST or record.period ~= record.day and MOST_TIMES or most_days
+  local is_one_time = record.period ~= record.day and (record.isDueTime or not record.period)
+  local most = mode == 'last' and MOST_OF_LAST or is_one_time and MOST_TIMES or most_days
   local count = redis.call('ZCARD', key)
   local surplus = count - most
   if record.list == 'settled' and count > MOST_OF_LAST then
@@ -143,7 +148,27 @@ local function trim(record)
   end
 end
 
-local function put(record)
+local function has_followers(job)
+  return redis.call('EXISTS', space .. 'job:' .. job .. ':followers') == 1 and mode_of(job) ~= 'last'
+end
+
+-- Notes that some work has changed, because it may be an input of the job's followers (inputs.lua).
+local function note_change(job, id)
+  if has_followers(job) then
+    redis.call('HINCRBY', key_of(job, 'changed'), id, 1)
+    wake(job)
+  end
+end
+
+-- Notes that a plan has taken some work, or no longer holds it. Its followers wait meanwhile.
+local function set_planned(job, id, is_planned)
+  if redis.call(is_planned and 'SADD' or 'SREM', key_of(job, 'planned'), id) == 1 then
+    note_change(job, id)
+  end
+end
+
+-- Stores a record that has not changed for the job's followers.
+local function write(record)
   local job, list, before = record.job, list_of(record), record.list
   if before and before ~= list then
     unlist(job, before, record.id)
@@ -164,6 +189,11 @@ local function put(record)
   end
 end
 
+local function put(record)
+  write(record)
+  note_change(record.job, record.id)
+end
+
 -- Sets the state of a record. Runs that began before the `at_tick`, which is by default now, can't change it.
 local function decide(record, state, at_tick)
   if is_settled(record) then
@@ -173,12 +203,12 @@ local function decide(record, state, at_tick)
   record.tick = at_tick or tick(record.job)
   record.decidedAt = Time.stamp
   record.provisional, record.isForgotten, record.supersededBy, record.doubtedAt = nil, nil, nil, nil
+  record.isBlocked = nil
 end
 
--- Notes that the followers of a job owe some work, if that is owed and settled. `started` names those that do start.
+-- Notes that the followers without inputs owe some work, if that is owed and settled. `started` names those that start.
 local function pass_to_followers(record, started)
-  local has_followers = redis.call('EXISTS', space .. 'job:' .. record.job .. ':followers') == 1
-  if has_followers and record.owed and record.schedule and is_settled(record) and mode_of(record.job) ~= 'last' then
+  if record.owed and record.schedule and is_settled(record) and has_followers(record.job) then
     redis.call('HSET', key_of(record.job, 'for-followers'), record.id, started or '')
     wake(record.job)
   end
@@ -188,5 +218,6 @@ return {
   MAY_BE_DONE = MAY_BE_DONE, unfinished = unfinished, key_of = key_of, mode_of = mode_of, is_settled = is_settled,
   is_open = is_open, read = read, read_or_new = read_or_new, take_piece = take_piece, running = running,
   run_named = run_named, title_of = title_of, tick = tick, wake = wake, raise_horizon = raise_horizon, remove = remove,
-  put = put, decide = decide, pass_to_followers = pass_to_followers,
+  write = write, put = put, decide = decide, pass_to_followers = pass_to_followers, note_change = note_change,
+  set_planned = set_planned, LISTS = LISTS,
 }

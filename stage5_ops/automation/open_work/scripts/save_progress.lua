@@ -4,7 +4,7 @@ local Records = require 'stage5_ops.automation.open_work.scripts.records'
 local Shared = require 'shared'
 
 -- `wakes` is the count that the caller has read. `progress` can have the `marks` (JSON), the time `nextAt` (ms), and the
--- `backfills` and work `forFollowers` that the caller has handled.
+-- `backfills`, the work `forFollowers` and the `changed` work (id -> its count) that the caller has handled.
 local job, wakes, progress = ARGV[3], ARGV[5], decoded(ARGV[6])
 local key = Records.key_of(job)
 
@@ -20,10 +20,17 @@ end
 for _, id in ipairs(progress.forFollowers or {}) do
   redis.call('HDEL', Records.key_of(job, 'for-followers'), id)
 end
-if (hmget(key, 'wakes') or '') ~= wakes then
+for id, count in pairs(progress.changed or {}) do
+  if hmget(Records.key_of(job, 'changed'), id) == count then
+    redis.call('HDEL', Records.key_of(job, 'changed'), id)
+  end
+end
+local _, check_at = unpack(redis.call('ZRANGE', Records.key_of(job, 'to-check'), 0, 0, 'WITHSCORES'))
+local next_at = math.min(progress.nextAt or math.huge, tonumber(check_at or '') or math.huge)
+if (hmget(key, 'wakes') or '') ~= wakes or redis.call('EXISTS', Records.key_of(job, 'changed')) == 1 then
   return 'OK'
-elseif progress.nextAt then
-  redis.call('ZADD', space .. 'works:due', progress.nextAt, job)
+elseif next_at < math.huge then
+  redis.call('ZADD', space .. 'works:due', next_at, job)
 else
   redis.call('ZREM', space .. 'works:due', job)
 end

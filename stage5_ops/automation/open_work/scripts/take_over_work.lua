@@ -12,7 +12,7 @@ local old = hmget(key, 'renamedFrom')
 
 local function some_ids()
   local ids = {}
-  for list in string.gmatch('failed paused schedule-paused undone waiting settled', '%S+') do
+  for _, list in ipairs(Records.LISTS) do
     ids = ids[1] and ids or redis.call('ZRANGE', Records.key_of(old, 'list:' .. list), 0, BATCH - 1)
   end
   return ids
@@ -22,8 +22,8 @@ local function move_record(record)
   local piece = {}
   Records.take_piece(piece, record)
   piece.job = job
-  if record.follower then
-    record.follower.member = job .. string.match(record.follower.member, ' .*')
+  for _, start in pairs({ follower = record.follower, wanted = record.wanted }) do
+    start.member = job .. string.match(start.member, ' .*')
   end
   Moving.move(record, piece)
 end
@@ -33,7 +33,7 @@ local function move_backfills()
     local schedule, time = string.match(member, '^(%S+)( .*)')
     redis.call('SADD', Records.key_of(job, 'backfills'), (schedule == old and job or schedule) .. time)
   end
-  redis.call('UNLINK', Records.key_of(old, 'backfills'), Records.key_of(old, 'for-followers'))
+  redis.call('UNLINK', Records.key_of(old, 'backfills'), Records.key_of(old, 'for-followers'), Records.key_of(old, 'to-check'))
 end
 
 local function move_rule()

@@ -5,8 +5,10 @@
 --   workTick         when it began, in the order of its job's decisions
 --   workRepeats      it does the work a second time, so its steps may too
 --   workProvisional  a schedule will ask for its work again
+--   workInputs       how many successes there were when it began, and `workMade` the number of its own (inputs.lua)
 -- The field `tracked` marks the tasks of such runs that have no job.
 local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
+local Inputs = require 'stage5_ops.automation.open_work.scripts.inputs'
 local Outcomes = require 'stage5_ops.automation.open_work.scripts.outcomes'
 local Owing = require 'stage5_ops.automation.open_work.scripts.owing'
 local Records = require 'stage5_ops.automation.open_work.scripts.records'
@@ -47,6 +49,9 @@ local function begin(name, text, is_retry)
   if piece.isOwed and mode ~= 'last' then
     Owing.mark_owed(record, piece)
   end
+  if mode ~= 'last' then
+    Inputs.on_begin(record, name)
+  end
   record.within = around.outermost
   record.inputDay = piece.inputDay and piece.inputDay > (record.inputDay or '') and piece.inputDay or record.inputDay
   record.isStep = record.isStep or around.starts_by_itself
@@ -68,6 +73,7 @@ local function finish(name, status)
   local piece = text and cjson.decode(text)
   if piece and redis.call('ZREM', Records.unfinished, entry_of(piece, name)) == 1 then
     Outcomes.record_end(name, piece, status, Surroundings.outer_of(name))
+    Inputs.on_end(piece)
   end
 end
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from common.text.phrases import decode_phrases, find_phrase, phrase
-from stage5_ops.automation.jobs.flows.followers import DueStart
+from stage5_ops.automation.jobs.flows.run_ends import DueStart
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.store import SurveyStore
 from stage5_ops.system.problems.finding.survey import Survey

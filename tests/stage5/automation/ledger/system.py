@@ -155,7 +155,7 @@ class System:
             task_id=task_id,
             workflow=task.workflow,
             name=task.spec.content.split()[0].removeprefix("./"),
-            day=env.get("PARAM_DAY", ""),
+            day=env.get("PARAM_DAY") or env.get("PARAM_HOUR") or env.get("PARAM_MONTH", ""),
             region=env.get("PARAM_REGION", ""),
             scheduled_at=env.get("TASK_SCHEDULED_AT", ""),
         )

@@ -2,6 +2,7 @@
 local Allowed = require 'stage5_ops.automation.jobs.flows.scripts.allowed'
 local Beginnings = require 'stage5_ops.automation.jobs.flows.scripts.beginnings'
 local Cancels = require 'stage5_ops.automation.descendants.scripts.cancels'
+local Leaders = require 'stage5_ops.automation.jobs.scripts.leaders'
 local ManualWaits = require 'stage5_ops.automation.jobs.flows.scripts.manual_waits'
 local MissedMachines = require 'stage5_ops.base.store.scripts.missed_machines'
 local Notifications = require 'stage5_ops.automation.notifications.scripts.notifications'
@@ -127,17 +128,19 @@ local function on_run_end(name, status)
     return Steps.wake_step(parent)
   end
   for follower in string.gmatch(followers or '', '%S+') do
-    local after = decoded(hmget(space .. 'job:' .. follower, 'summary')).after or {}
-    local still_follows = after.job == job or after.job == Renames.heir_of(job)
-    if still_follows and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[after.when] == status then
+    local summary = hmget(space .. 'job:' .. follower, 'summary')
+    local leaders, heir = Leaders.leaders_in(summary), Renames.heir_of(job)
+    local leader = leaders[job] and job or leaders[heir] and heir
+    if leader and ({ success = 'SUCCESS', failure = 'FAILED', always = status })[decoded(summary).after.when] == status then
       local cause = follower .. ' ' .. name .. ' ' .. created
       local piece = decoded(hmget(run, 'piece'))
       redis.call('HSET', space .. 'after:ends', cause,
-        cjson.encode({ job = after.job, params = params, startedBy = started_by, at = Time.stamp,
+        cjson.encode({ job = leader, params = params, startedBy = started_by, at = Time.stamp,
           lineage = lineage_after(run),
           untrusted = untrusted_params(run), name = number and job .. '#' .. number or nil,
           first = hmget(run, 'followsFirst') or nil, planned = piece.plannedAt or hmget(run, 'plannedAt') or nil,
-          day = piece.day, standsInFor = hmget(run, 'standsInFor') or nil }))
+          day = piece.day, period = piece.period, isDueTime = piece.isDueTime, made = tonumber(hmget(run, 'workMade') or 0),
+          standsInFor = hmget(run, 'standsInFor') or nil }))
       redis.call('ZADD', space .. 'after:due', Time.now_text, cause)
     else
       left[#left + 1] = follower

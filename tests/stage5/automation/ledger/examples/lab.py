@@ -96,7 +96,7 @@ class Lab:
             self.system.fail(task_id, attempt)
         else:
             self.system.succeed(task_id, attempt)
-            period = command["day"][5:] or command["scheduled_at"][5:13]
+            period = command["day"][5:13] or command["scheduled_at"][5:13]
             self.log.append(_label(command["name"], period, command["region"]))
 
     def begin(self) -> tuple[str, int]:
