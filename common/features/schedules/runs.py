@@ -34,7 +34,7 @@ class PendingRun:
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse the text that `str` returns. Raises ValueError."""
-        moment = datetime.strptime(text[:16], "%Y%m%dT%H%M%SZ").replace(tzinfo=UTC)
+        moment = datetime.fromisoformat(text[:16]).replace(tzinfo=UTC)
         return cls(int(moment.timestamp()), text[16:])
 
     def run_of(self, schedule_id: str) -> str:

@@ -5,7 +5,7 @@
 -- Returns per schedule {answer, fired, skipped, missed, runs that must end before the next one, times accepted}
 --         OK; SAME: the schedule has another next time by now, or has the run that was asked for already;
 --         STALE_STATE: it was changed; FENCED: the epoch is old;
---         SHUT: a leader calls while the system is on hold; NOT_FOUND
+--         SHUT: a leader calls while the system is on hold; FULL: too many runs of backfills would wait; NOT_FOUND
 local Agents = require 'lib.agents'
 local Hooks = require 'hooks'
 local Leader = require 'lib.leader'
@@ -21,7 +21,7 @@ local keys = { epoch = KEYS[13], schedules = KEYS[14], task_prefix = KEYS[15], o
   workflow_prefix = KEYS[18] }
 local epoch, bounds = ARGV[3], { waiting = tonumber(ARGV[4]) }
 local repair = ARGV[5] -- '', or a ticket for the hooks. Then the run starts now or never, and the answer is its own
-local FIELDS = { 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing', 'ranEarly',
+local FIELDS = { 'revision', 'next', 'waiting', 'runs', 'looksAt', 'waitsSince', 'replacing', 'ranEarly', 'backfilling',
   unpack(Hooks.fields.fire) }
 local count, next_argument = (#KEYS - 18) / 4, 6
 local function request(n)
@@ -62,6 +62,10 @@ local function words(text)
   return found
 end
 
+local function is_backfill(time)
+  return string.sub(time, -1) == '*'
+end
+
 local function run_of(id, time)
   return id .. '.' .. string.gsub(time, '%*$', '')
 end
@@ -70,7 +74,7 @@ end
 local function note(schedule, outcome, time, detail)
   local plain = string.match(time, 'Z$')
   local written = string.gsub(time, '^(%d%d%d%d)(%d%d)(%d%d)T(%d%d)(%d%d)(%d%d)Z.*$', '%1-%2-%3T%4:%5:%6Z')
-  local how = plain and '' or string.match(time, '%*$') and ',"backfill":true' or ',"manual":true'
+  local how = plain and '' or is_backfill(time) and ',"backfill":true' or ',"manual":true'
   redis.call('RPUSH', schedule.history, '{"at":"' .. Time.stamp .. '","outcome":"' .. outcome .. '","time":"' .. written
     .. '"' .. how .. detail .. '}')
   if plain then
@@ -99,51 +103,99 @@ local function under_way(runs)
   return left
 end
 
--- Handles a time that is due: adds it to the waiting ones, or skips it according to the overlap policy.
-local function admit(schedule, time, how)
-  if exists(run_of(schedule.id, time)) or string.find(schedule.ran_early, time, 1, true) then
+local function has_run(schedule, time)
+  return exists(run_of(schedule.id, time)) or string.find(schedule.ran_early, time, 1, true)
+end
+
+-- Returns the set of the ids that the waiting times of a schedule will get.
+local function waiting_ids(schedule)
+  local ids = {}
+  for _, time in ipairs(schedule.waiting) do
+    ids[run_of(schedule.id, time)] = true
+  end
+  return ids
+end
+
+-- A backfill is accepted as a whole, or not at all.
+local function has_room_for_backfill(schedule, times)
+  if not is_backfill(times[1] or '') or #schedule.waiting + #times <= MOST_WAITING then
+    return true
+  end
+  local is_waiting, total = waiting_ids(schedule), #schedule.waiting
+  for _, time in ipairs(times) do
+    if not (is_waiting[run_of(schedule.id, time)] or has_run(schedule, time)) then
+      total = total + 1
+    end
+  end
+  return total <= MOST_WAITING
+end
+
+-- Applies the overlap policy to a time that is not of a backfill. Returns whether it gets a run.
+local function passes_overlap(schedule, time, how)
+  local is_behind_backfill = how == 'due' and schedule.runs[1] == schedule.backfilling and not schedule.waiting[1]
+  local busy = how ~= 'late' and not is_behind_backfill and (#schedule.waiting > 0 or #schedule.runs > 0)
+  if busy and schedule.overlap == 'replace' then
+    for _, waits in ipairs(schedule.waiting) do
+      note(schedule, 'skipped', waits, because('a later run took its place', 'run.replaced'))
+    end
+    schedule.waiting = {}
+    schedule.replacing = schedule.runs[1] == schedule.backfilling and '' or '1'
+  elseif busy and (schedule.overlap == 'skip' or schedule.overlap == 'queue' and #schedule.waiting > 0) then
+    note(schedule, 'skipped', time, schedule.runs[1]
+      and because('the run before it has not ended: ' .. schedule.runs[1], 'run.overlaps', schedule.runs[1])
+      or because('other runs wait already', 'run.others-wait'))
+    return false
+  elseif how == 'due' and schedule.overlap == 'allow' and not Hooks.may_start.overlapping_run(schedule) then
+    note(schedule, 'skipped', time, because('it has as many runs as its limit allows; the oldest is ' .. schedule.runs[1],
+      'run.at-limit', schedule.runs[1]))
+    return false
+  elseif #schedule.waiting >= MOST_WAITING then
+    note(schedule, 'skipped', time, because(MOST_WAITING .. ' runs wait already', 'run.many-wait', MOST_WAITING))
+    return false
+  end
+  return true
+end
+
+-- Handles a time that is due. Returns whether it joins the waiting ones.
+local function admit(schedule, time, how, is_waiting)
+  if has_run(schedule, time) then
     if how == 'asked' then
       schedule.repeated = true
       schedule.taken[#schedule.taken + 1] = time
     elseif string.match(time, 'Z$') then
       note(schedule, 'skipped', time, because('it has run already', 'run.repeated'))
     end
-    return
-  end
-  for _, waits in ipairs(schedule.waiting) do
-    if run_of(schedule.id, waits) == run_of(schedule.id, time) then
-      schedule.repeated = how == 'asked'
-      schedule.taken[#schedule.taken + 1] = time
-      return
-    end
-  end
-  if not Hooks.pass_or_hold.due_time(schedule, time) then
-    return
+    return false
+  elseif is_waiting[run_of(schedule.id, time)] then
+    schedule.repeated = how == 'asked'
+    schedule.taken[#schedule.taken + 1] = time
+    return false
+  elseif not Hooks.pass_or_hold.due_time(schedule, time) then
+    return false
+  elseif is_backfill(time) then
+    return true
   end
   how = Hooks.read.time_waits(schedule) and 'late' or how
   Hooks.changed.due_time(schedule, how)
-  local busy = #schedule.waiting > 0 or #schedule.runs > 0
-  if how ~= 'late' and busy and schedule.overlap == 'replace' then
-    for _, waits in ipairs(schedule.waiting) do
-      note(schedule, 'skipped', waits, because('a later run took its place', 'run.replaced'))
-    end
-    schedule.waiting, schedule.replacing = {}, '1'
-  elseif how ~= 'late' and busy
-    and (schedule.overlap == 'skip' or schedule.overlap == 'queue' and #schedule.waiting > 0) then
-    note(schedule, 'skipped', time, schedule.runs[1]
-      and because('the run before it has not ended: ' .. schedule.runs[1], 'run.overlaps', schedule.runs[1])
-      or because('other runs wait already', 'run.others-wait'))
-    return
-  elseif how == 'due' and schedule.overlap == 'allow' and not Hooks.may_start.overlapping_run(schedule) then
-    note(schedule, 'skipped', time, because('it has as many runs as its limit allows; the oldest is ' .. schedule.runs[1],
-      'run.at-limit', schedule.runs[1]))
-    return
-  elseif #schedule.waiting >= MOST_WAITING then
-    note(schedule, 'skipped', time, because(MOST_WAITING .. ' runs wait already', 'run.many-wait', MOST_WAITING))
-    return
+  return passes_overlap(schedule, time, how)
+end
+
+-- The times of backfills wait behind all others, and the overlap policy does not count them.
+local function admit_all(schedule, times, how)
+  local is_waiting, all_waiting, backfills = waiting_ids(schedule), schedule.waiting, {}
+  schedule.waiting = {}
+  for _, time in ipairs(all_waiting) do
+    table.insert(is_backfill(time) and backfills or schedule.waiting, time)
   end
-  schedule.waiting[#schedule.waiting + 1] = time
-  schedule.taken[#schedule.taken + 1] = time
+  for _, time in ipairs(times) do
+    if admit(schedule, time, how, is_waiting) then
+      table.insert(is_backfill(time) and backfills or schedule.waiting, time)
+      table.insert(schedule.taken, time)
+    end
+  end
+  for _, time in ipairs(backfills) do
+    table.insert(schedule.waiting, time)
+  end
 end
 
 -- Removes waiting times that can't run any more, and notes them as missed.
@@ -195,6 +247,9 @@ local function start(schedule, run)
   room = room - (run.tasks and #run.tasks or 1)
   schedule.runs[#schedule.runs + 1] = id
   schedule.replacing = ''
+  if is_backfill(time) then
+    redis.call('HSET', schedule.key, 'backfilling', id)
+  end
   note(schedule, 'fired', time, (run.tasks and ',"workflowId":' or ',"taskId":') .. cjson.encode(id))
 end
 
@@ -252,9 +307,13 @@ local function fire(change)
   end
   local schedule = { id = change.id, key = change.key, history = change.history, overlap = change.overlap,
     waiting = words(stored.waiting), runs = under_way(stored.runs), replacing = stored.replacing or '',
-    ran_early = stored.ranEarly or '', taken = {}, fired = 0, skipped = 0, missed = 0 }
+    ran_early = stored.ranEarly or '', backfilling = stored.backfilling or '',
+    taken = {}, fired = 0, skipped = 0, missed = 0 }
   if repair ~= '' then
     return { change.run and start_with_ticket(schedule, change.run) or 'STALE_STATE', 0, 0, 0, '', '' }
+  end
+  if not has_room_for_backfill(schedule, words(change.due)) then
+    return { 'FULL', 0, 0, 0, '', '' }
   end
   if change.seen ~= '' then
     redis.call('HSET', schedule.key, 'next', change.next, 'last', change.last, 'looksAt', change.looks_at)
@@ -265,8 +324,8 @@ local function fire(change)
   end
   Hooks.changed.waiting_times(schedule)
   give_up(schedule, change.given_up, change.why_given_up)
-  for _, time in ipairs(words(change.due)) do
-    admit(schedule, time, change.how)
+  if change.due ~= '' then
+    admit_all(schedule, words(change.due), change.how)
   end
   if epoch == '' and schedule.taken[1] then
     Hooks.created.asked_times(stored)
