@@ -100,7 +100,7 @@ end
 -- Returns whether a time that is due waits whatever the overlap policy. The repair of an earlier day must neither cost
 -- today's run, nor be cancelled by it.
 function Hooks.read.time_waits(schedule)
-  return schedule.runs[1] and not schedule.waiting[1] and hmget(schedule.key, 'repairing') == schedule.runs[1]
+  return schedule.runs[1] and hmget(schedule.key, 'repairing') and Repairs.time_waits(schedule)
 end
 
 -- Returns the revision by which the caller must have decided about a schedule's times.

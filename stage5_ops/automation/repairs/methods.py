@@ -19,6 +19,7 @@ from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.open_work.model import WorkCause
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.rule import Rule
+from stage5_ops.automation.repairs.changed_steps import from_failed_steps
 from stage5_ops.automation.repairs.documents import RepairReason
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.reasons import reason
@@ -114,23 +115,40 @@ class Methods:
         return ""
 
     def _examine(self, item: Item, rule: Rule, ref: RunRef) -> Method:
-        notes = self._revision_notes(ref)
+        retried = self._retried_runs(ref)
+        notes = older_revision_notes(retried, self._read_job)
         if notes and (run := new_run(self._store, rule, item)):
             admit_run(self._store, run, Way.RUN)
             note = phrase("repairs.new-run", "It starts as a new run of the newest revision, {}.", item.revision)
             return Method(as_new_run=True, notes=[note])
+        changed = self._changed_step_jobs(item, retried)
+        if changed and from_failed_steps(self._store, ref.id):
+            english = "It goes on from its failed steps in a new run, with the newest revision of {}."
+            return Method(as_new_run=True, notes=[phrase("repairs.new-steps", english, ", ".join(changed))])
         if task_ids := retried_ids(self._store, item):
-            admit_retry(self._store, task_ids)
+            # The tasks of child runs would be refused only after the start of the retry.
+            inner_ids = [run["taskId"] for run in retried if "taskId" in run] if changed else []
+            admit_retry(self._store, list(dict.fromkeys([*task_ids, *inner_ids])))
             if notes and ref.kind == "workflow":
                 english = "A new run repeats the steps that succeeded, unless you run again from the failed step."
                 notes.append(phrase("repairs.from-step", english))
             return Method(notes=notes)
         return Method(refusal=reason("gone"))
 
-    def _revision_notes(self, ref: RunRef) -> list[str]:
+    def _retried_runs(self, ref: RunRef) -> list[Mapping[str, Any]]:
+        """Return a run, and the steps and child runs that its retry would run."""
         read_steps = StoreWorkflows(self._store).workflow_steps
         run = self._read_task(ref.id) if ref.kind == "task" else read_steps(ref.id)
-        return older_revision_notes(retried_runs(run, self._read_task, read_steps), self._read_job) if run else []
+        return list(retried_runs(run, self._read_task, read_steps)) if run else []
+
+    def _changed_step_jobs(self, item: Item, retried: Sequence[Mapping[str, Any]]) -> list[str]:
+        """Return the other jobs among these runs that have a newer revision."""
+        changed = set()
+        for ran in filter(None, (run.get("job") for run in retried[1:])):
+            newest = self._chains.job(ran["jobId"])
+            if ran["jobId"] != item.job_id and newest and newest.revision > ran["revision"]:
+                changed.add(ran["jobId"])
+        return sorted(changed)
 
     def _read_task(self, task_id: str) -> Mapping[str, Any] | None:
         task = self._store.get(task_id)

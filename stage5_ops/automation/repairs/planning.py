@@ -251,7 +251,8 @@ class Planner:
     def _in_repairs(self) -> dict[WorkKey, str]:
         """The work that waits in repairs, with their ids."""
         waiting = {}
-        for repair in RepairStore(self._store).running():
+        repairs = RepairStore(self._store)
+        for repair in filter(None, (repairs.get(summary.repair_id) for summary in repairs.running())):
             for position in range(repair.count):
                 if repair.progress(position).state == "waiting":
                     item = repair.item(position)

@@ -18,6 +18,7 @@ def reason(code: str, subject: str = "") -> RepairReason:
         "unknown": subject,
         "refused-alike": phrase("repairs.refused-alike", "refused for the same reason as earlier work of this job"),
         "busy": phrase("repairs.busy", "waits for the end of {}", subject),
+        "regular-time": phrase("repairs.regular-time", "waits for a regular run of its schedule, which goes first"),
         "follower": phrase("repairs.follower", "waits for its follower {}", subject),
         "full": phrase("flow.full", "too many tasks wait"),
         "running": phrase("repairs.running", "{} is doing this work", subject),

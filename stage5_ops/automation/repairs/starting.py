@@ -25,6 +25,7 @@ from stage5_ops.automation.open_work.rules.pieces import scheduled_piece
 from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.open_work.starts import scheduled_start, with_piece
 from stage5_ops.automation.open_work.store import OpenWorkStore
+from stage5_ops.automation.repairs.changed_steps import from_failed_steps
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
 from stage5_ops.automation.repairs.store import CHOSEN, Item
 from stage5_ops.base.runs import RunRef
@@ -46,6 +47,9 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
     with acting_as(admin=False):
         if item.never_ran or (item.as_new_run and not _has_stored_run(store, item)):
             return prepare_first_run(store, rule, record, item.project)(ticket, by)
+        if item.as_new_run and RunRef.parse(item.run).kind == "workflow":
+            new = from_failed_steps(store, RunRef.parse(item.run).id)
+            return new.start(store, ticket, by) if new else Answer.CONFLICT
         if item.as_new_run:
             return _start_new_run(store, rule, item, ticket, by)
         task_ids = retried_ids(store, item)

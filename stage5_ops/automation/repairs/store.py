@@ -1,11 +1,13 @@
 """Repairs in Redis. scripts/repairs.lua moves an item from `waiting` to `running`."""
 
 import json
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from hashlib import sha256
-from typing import Any, Self
+from typing import Any, Self, get_args
 
+from common.domain.batches import batches
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, with_phrases
@@ -18,6 +20,9 @@ from stage5_ops.base.runs import RunRef
 
 UNFINISHED = ("waiting", "running")
 CHOSEN, NO_FOLLOWERS = "chosen", "no-followers"
+ITEMS_PER_SCRIPT = 100
+UNSTARTED_LIFETIME = 600
+"""Seconds until the items of a repair are deleted, if their writer has died before it could start them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +112,7 @@ class Progress:
 
 @dataclass(frozen=True, slots=True)
 class StoredRepair:
-    """A repair as stored in its hash."""
+    """A repair as stored in its hash. A summary lacks the fields of the items."""
 
     repair_id: str
     fields: Mapping[str, str]
@@ -115,12 +120,24 @@ class StoredRepair:
     count = number_field("count")
     projects_text = text_field("projects")
     one_at_a_time = flag_field("oneAtATime")
+    at_once = number_field("atOnce")
+    """How many runs of one job it has in progress. With 0, the `overlap` of their schedule decides."""
+    taken = number_field("taken")
+    """How many of its items scripts/take_items.lua has handled."""
     created_at = text_field("createdAt")
     created_by = text_field("createdBy")
     token_created_at = text_field("tokenCreatedAt")
     """When the token that has started it was created, if that is a stored one."""
     finished_at = text_field("finishedAt")
     stopped_by = text_field("stoppedBy")
+
+    @property
+    def counts(self) -> dict[ItemState, int]:
+        """How many of its items have each state."""
+        if self.taken == self.count:
+            return {state: int(self.fields.get(f"count:{state}", 0)) for state in _STATES}
+        counted = Counter(self.progress(position).state for position in range(self.count))
+        return {state: counted[state] for state in _STATES}
 
     def item(self, position: int) -> Item:
         values = json.loads(self.fields[f"item:{position}"])
@@ -136,6 +153,21 @@ class StoredRepair:
         return f"{self.repair_id} {position}"
 
 
+@dataclass(frozen=True, slots=True)
+class Pace:
+    """How many runs of a repair may be in progress. See `StoredRepair`."""
+
+    one_at_a_time: bool = False
+    at_once: int = 0
+
+
+_STATES: tuple[ItemState, ...] = get_args(ItemState)
+_SUMMARY_FIELDS = (
+    *("count", "projects", "oneAtATime", "atOnce", "taken", "createdAt", "createdBy", "tokenCreatedAt"),
+    *("finishedAt", "stoppedBy", *(f"count:{state}" for state in _STATES)),
+)
+
+
 class RepairStore:
     """Thread-safe; raises Unavailable. Repeating a call is safe."""
 
@@ -148,7 +180,21 @@ class RepairStore:
     def get(self, repair_id: str) -> StoredRepair | None:
         with redis_errors():
             fields: dict[Any, Any] = self._redis.hgetall(self._keys(repair_id)[0])
-        return StoredRepair(repair_id, fields) if fields else None
+        return StoredRepair(repair_id, fields) if "createdAt" in fields else None
+
+    def summary(self, repair_id: str) -> StoredRepair | None:
+        """Like `get`, but it reads the items only if the repair has not counted them."""
+        with redis_errors():
+            values: list[Any] = self._redis.hmget(self._keys(repair_id)[0], _SUMMARY_FIELDS)
+        fields = {name: value for name, value in zip(_SUMMARY_FIELDS, values, strict=True) if value is not None}
+        stored = StoredRepair(repair_id, fields)
+        return stored if stored.created_at and stored.taken == stored.count else self.get(repair_id)
+
+    def progress(self, repair_id: str, position: int) -> Progress:
+        """Return the progress of one item. If the repair has ended and was deleted, it counts as skipped."""
+        with redis_errors():
+            text = self._redis.hget(self._keys(repair_id)[0], f"progress:{position}")
+        return Progress.decode(str(text)) if text else Progress("skipped")
 
     def ids(self) -> list[str]:
         """Return the ids of all repairs that are kept, the newest first."""
@@ -156,26 +202,42 @@ class RepairStore:
             return list(map(str, self._redis.zrevrange(self._space + ALL, 0, -1)))
 
     def running(self) -> list[StoredRepair]:
-        """Return the repairs that have not ended, the oldest first."""
+        """Return the summaries of the repairs that have not ended, the oldest first."""
         with redis_errors():
             ids = sorted(map(str, self._redis.hvals(self._space + RUNNING)))
-        return list(filter(None, map(self.get, ids)))
+        return list(filter(None, map(self.summary, ids)))
 
-    def put(self, repair_id: str, items: Sequence[Item], by: str, *, one_at_a_time: bool, token_created_at: str) -> str:
+    def put(self, repair_id: str, items: Sequence[Item], by: str, pace: Pace, token_created_at: str) -> str:
         """Store a repair and return its id, or else the id of a running one with the same work."""
+        for batch in batches(list(enumerate(items)), ITEMS_PER_SCRIPT):
+            self._put_items(repair_id, batch)
         fields = {
             StoredRepair.count.name: str(len(items)),
             StoredRepair.projects_text.name: " ".join(sorted({item.project for item in items})),
-            StoredRepair.one_at_a_time.name: str(int(one_at_a_time)),
+            StoredRepair.one_at_a_time.name: str(int(pace.one_at_a_time)),
+            StoredRepair.at_once.name: str(pace.at_once),
             StoredRepair.token_created_at.name: token_created_at,
         }
-        for position, item in enumerate(items):
+        digest = sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
+        arguments = [repair_id, digest, json.dumps(fields)]
+        stored_id = str(self._writes.call("put_repair", by, self._keys(repair_id), arguments))
+        self.take_items(stored_id)
+        return stored_id
+
+    def _put_items(self, repair_id: str, items: Sequence[tuple[int, Item]]) -> None:
+        waiting = Progress("waiting").encode()
+        fields = {}
+        for position, item in items:
             values = asdict(item)
             fields[f"options:{position}"] = " ".join(values.pop("options"))
             fields[f"item:{position}"] = json.dumps(values)
-            fields[f"progress:{position}"] = Progress("waiting").encode()
-        digest = sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
-        return str(self._writes.call("put_repair", by, self._keys(repair_id), [repair_id, digest, json.dumps(fields)]))
+            fields[f"progress:{position}"] = waiting
+        self._writes.call("put_items", "", self._keys(repair_id), [UNSTARTED_LIFETIME, json.dumps(fields)])
+
+    def take_items(self, repair_id: str) -> None:
+        """Finish the start of a repair. None of its items may start before that."""
+        while self._writes.call("take_items", "", self._keys(repair_id), [repair_id, ITEMS_PER_SCRIPT]):
+            pass
 
     def obstacle(self, ticket: str, state: ItemState) -> list[str]:
         """Return the code and the subject of what keeps an item in this state, or nothing."""
@@ -188,8 +250,10 @@ class RepairStore:
         return seen
 
     def stop(self, repair: StoredRepair, by: str, why: RepairReason) -> None:
-        skipped = Progress("skipped", why)
-        self._writes.call("stop_repair", by, self._keys(repair.repair_id), [repair.count, skipped.encode()])
+        """Skip all waiting items. If the caller dies meanwhile, a task-manager skips the rest."""
+        skipped = Progress("skipped", why).encode()
+        for positions in batches(range(repair.count), ITEMS_PER_SCRIPT):
+            self._writes.call("stop_repair", by, [], [repair.repair_id, positions[0], positions[-1], skipped])
 
     def end(self, repair_id: str) -> None:
         self._writes.call("end_repair", "", self._keys(repair_id), [])

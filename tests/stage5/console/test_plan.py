@@ -37,7 +37,9 @@ def test_a_group_is_ticked_without_one_of_its_rows(chrome: Chrome, make_api: Mak
 
     repairs = RepairStore(nights.store)
     until(repairs.running)
-    (repair,) = repairs.running()
+    (summary,) = repairs.running()
+    repair = repairs.get(summary.repair_id)
+    assert repair
     assert (repair.count, repair.item(0).params) == (20, {"day": "2026-05-02"})
 
 

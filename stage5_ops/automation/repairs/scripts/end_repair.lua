@@ -13,7 +13,7 @@ end
 for _, id in ipairs(redis.call('ZRANGE', all, 0, -KEPT - 1)) do
   local old = space .. 'repair:' .. id
   if old ~= repair and hmget(old, 'finishedAt') then
-    redis.call('DEL', old)
+    redis.call('UNLINK', old)
     redis.call('ZREM', all, id)
   end
 end

@@ -8,5 +8,5 @@ local item = Repairs.read_item(ticket)
 if item.progress.state ~= seen then
   return 0
 end
-redis.call('HSET', item.key, item.field, progress)
+Repairs.set_progress(item, progress)
 return 1

@@ -1,5 +1,5 @@
--- put_repair: stores a repair, unless one with the same work is running.
--- Returns the id of the new repair, or of that one
+-- put_repair: starts a repair whose items are stored, unless one with the same work is running.
+-- Returns the id of the new repair, or of that one; '' if the items have expired
 local Time = require 'lib.time'
 
 local repair, running, all = unpack(KEYS, 8, 10)
@@ -8,7 +8,14 @@ local id, digest, fields = unpack(ARGV, 3, 5)
 
 local same = redis.call('HGET', running, digest)
 if same and (same == id or not hmget(space .. 'repair:' .. same, 'stoppedBy')) then
+  if same ~= id then
+    redis.call('UNLINK', repair)
+  end
   return same
+elseif hmget(repair, 'digest') then
+  return id
+elseif redis.call('PERSIST', repair) == 0 then
+  return ''
 elseif same then
   digest = id
 end

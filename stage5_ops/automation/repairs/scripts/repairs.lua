@@ -16,10 +16,23 @@ local function read_item(ticket)
   for option in string.gmatch(hmget(key, 'options:' .. position) or '', '%S+') do
     item.options[option] = true
   end
+  item.repair_id = id
   item.key = key
+  item.position = tonumber(position)
+  item.at_once = tonumber(hmget(key, 'atOnce') or 0)
   item.field = 'progress:' .. position
   item.progress = decoded(hmget(key, item.field))
   return item
+end
+
+-- Stores the progress (JSON) of an item. The repair counts the states of the items that it has taken (take_items.lua).
+local function set_progress(item, progress)
+  local old, new = item.progress.state, cjson.decode(progress).state
+  redis.call('HSET', item.key, item.field, progress)
+  if old ~= new and item.position < tonumber(hmget(item.key, 'taken') or 0) then
+    redis.call('HINCRBY', item.key, 'count:' .. old, -1)
+    redis.call('HINCRBY', item.key, 'count:' .. new, 1)
+  end
 end
 
 local function id_of(name)
@@ -58,19 +71,39 @@ end
 
 -- Returns the title of a run beside which the item must not start.
 local function run_in_the_way(item)
+  local own_runs = {}
   for _, name in ipairs(unfinished_runs(item.job_id)) do
-    local is_step, started = hmget(space .. name, 'workflow', 'startedAt')
-    if started or not is_step then
+    local is_step, started, repair = hmget(space .. name, 'workflow', 'startedAt', 'inRepair')
+    own_runs[id_of(name)] = repair == item.repair_id and item.at_once > 1
+    if (started or not is_step) and not own_runs[id_of(name)] then
       return title_of(name)
     end
   end
   -- The runs that an earlier release has started are only here.
   local schedule = own_schedule(item)
   for id in string.gmatch(schedule and hmget(schedule, 'runs') or '', '%S+') do
-    if goes_on(id) then
+    if not own_runs[id] and goes_on(id) then
       return id
     end
   end
+end
+
+-- Returns whether a time of the item's schedule waits, and could start. It goes first.
+local function has_waiting_time(item)
+  local schedule = own_schedule(item)
+  if not schedule then
+    return false
+  end
+  local waiting, trouble = hmget(schedule, 'waiting', 'trouble')
+  return (waiting or '') ~= '' and (trouble or '') == ''
+end
+
+-- Returns whether a time that is due waits for the runs of a repair. If days don't count, one waiting time is enough.
+local function time_waits(schedule)
+  local repairing, spec = hmget(schedule.key, 'repairing', 'spec')
+  local job = decoded(spec).job
+  local is_dated = Records.mode_of(type(job) == 'string' and job or schedule.id) ~= 'last'
+  return (is_dated or not schedule.waiting[1]) and string.find(' ' .. repairing .. ' ', ' ' .. schedule.runs[1] .. ' ', 1, true)
 end
 
 -- Returns the title of a manual run for the same period. If it succeeds with other values, this work is unknown.
@@ -87,7 +120,7 @@ end
 -- Returns the code of the reason why an item can't start now (reasons.py), and whom that is about. Nothing if it can.
 local function obstacle(ticket)
   local item = read_item(ticket)
-  if item.progress.state ~= 'waiting' then
+  if item.progress.state ~= 'waiting' or hmget(item.key, 'stoppedBy') then
     return 'taken'
   end
   local record = Records.read(item.job_id, item.work_id)
@@ -112,6 +145,8 @@ local function obstacle(ticket)
   local other = not may_overlap(item) and run_in_the_way(item) or manual_run_for(record)
   if other then
     return 'busy', other
+  elseif not may_overlap(item) and has_waiting_time(item) then
+    return 'regular-time'
   end
 end
 
@@ -120,14 +155,21 @@ local function on_start(ticket, name)
   local item = read_item(ticket)
   name = name or item.run
   local number = tonumber(hmget(space .. name, 'jobNumber') or 0)
-  redis.call('HSET', item.key, item.field, cjson.encode({ state = 'running', run = name, number = number }))
+  set_progress(item, cjson.encode({ state = 'running', run = name, number = number }))
+  redis.call('HSET', space .. name, 'inRepair', item.repair_id)
   if item.options['no-followers'] then
     Runs.leave_out_followers_of(space .. name)
   end
   local schedule = own_schedule(item)
   if schedule and not may_overlap(item) then
-    -- Its other runs have ended, so none is left to replace.
-    redis.call('HSET', schedule, 'runs', id_of(name), 'repairing', id_of(name), 'replacing', '')
+    -- Only runs of this repair are in progress, so none is left to replace.
+    local ids = {}
+    for id in string.gmatch(hmget(schedule, 'runs') or '', '%S+') do
+      ids[#ids + 1] = id ~= id_of(name) and goes_on(id) and id or nil
+    end
+    table.insert(ids, id_of(name))
+    local runs = table.concat(ids, ' ')
+    redis.call('HSET', schedule, 'runs', runs, 'repairing', runs, 'replacing', '')
   end
 end
 
@@ -155,5 +197,5 @@ end
 
 return {
   read_item = read_item, id_of = id_of, goes_on = goes_on, title_of = title_of, unfinished_runs = unfinished_runs,
-  obstacle = obstacle, on_start = on_start, on_create = on_create,
+  set_progress = set_progress, time_waits = time_waits, obstacle = obstacle, on_start = on_start, on_create = on_create,
 }

@@ -1,12 +1,15 @@
--- stop_repair: skips the waiting items of a repair. Those that run go on.
+-- stop_repair: skips the waiting ones among some items of a repair. From then on, none of its items starts.
 -- Returns OK
+local Repairs = require 'stage5_ops.automation.repairs.scripts.repairs'
 
-local repair = KEYS[8]
-local count, skipped = tonumber(ARGV[3]), ARGV[4] -- the number of its items, and the progress of a skipped one
+-- `first` and `last` are positions, and `skipped` is the progress of a skipped item.
+local id, first, last, skipped = unpack(ARGV, 3, 6)
 
-for position = 0, count - 1 do
-  if decoded(hmget(repair, 'progress:' .. position)).state == 'waiting' then
-    redis.call('HSET', repair, 'progress:' .. position, skipped, 'stoppedBy', by)
+for position = tonumber(first), tonumber(last) do
+  local item = Repairs.read_item(id .. ' ' .. position)
+  if item.progress.state == 'waiting' then
+    Repairs.set_progress(item, skipped)
+    redis.call('HSETNX', item.key, 'stoppedBy', by)
   end
 end
 return 'OK'

@@ -21,10 +21,15 @@ from stage5_ops.automation.jobs.values import message_of
 from stage5_ops.automation.reruns.from_step.plan import Rerun
 
 
-def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: str) -> Answer:
-    """Store the new run: OK, CONFLICT if its id is taken, or STALE_STATE. Raises like any start."""
+def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: str, *, repair: str = "") -> Answer:
+    """Store the new run: OK, CONFLICT if its id is taken, or STALE_STATE. Raises like any start.
+
+    `repair` is the ticket of the item of a repair that starts it.
+    """
     old = rerun.old
     fields = [StoredRun.first_created_at.name, old.first_created_at]
+    if repair:
+        fields += ["repair", repair]
     if old.stored.planned_at:
         fields += [StoredRun.planned_at.name, old.stored.planned_at]
     if follows := old.stored.due_start or old.stored.first_due_start:

@@ -19,7 +19,7 @@ def describe(store: TaskStore, rerun: Rerun) -> RerunPlan:
     chain = Chains(store).followers([rerun.revision.job_id], None, never_ran=True)
     followers = [job_id for job_id, _ in chain] if rerun.request.followers else []
     warnings = list(_warnings(rerun))
-    if partly_done := _partly_done(store, rerun):
+    if partly_done := partly_done_steps(store, rerun):
         english = "parts of {} have succeeded in {}, and run again. A retry would repeat only what has failed"
         warnings.append(phrase("rerun.partly-done", english, listed(partly_done), rerun.old.name))
     if followers:
@@ -37,7 +37,7 @@ def describe(store: TaskStore, rerun: Rerun) -> RerunPlan:
     )
 
 
-def _partly_done(store: TaskStore, rerun: Rerun) -> list[str]:
+def partly_done_steps(store: TaskStore, rerun: Rerun) -> list[str]:
     """Return the failed steps that run again although some of their shards, items or child steps have succeeded."""
     tasks = store.members(rerun.old.stored)
     undone = {step_name(task.name) for task in tasks if task.status is not Status.SUCCESS}
