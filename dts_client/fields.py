@@ -151,8 +151,8 @@ def _named(fields: Mapping[str, Any], where: str) -> dict[str, Any]:
 
 
 def _value(name: str, value: Any, where: str) -> Any:
-    if name == "approval" and isinstance(value, Mapping):
-        return {key: _value(key, one, f"{where}approval.") for key, one in value.items()}
+    if name in ("approval", "defaults") and isinstance(value, Mapping):
+        return {key: _value(key, one, f"{where}{name}.") for key, one in value.items()}
     if not isinstance(value, date | timedelta):
         return _plain(value, where + name)
     if isinstance(value, timedelta) and name in _INTERVALS:

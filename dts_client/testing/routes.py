@@ -110,6 +110,8 @@ class Routes:
 
     def _submit_workflow(self, sent: Document, parent: Record | None = None) -> Document:
         workflow_id = sent.get("workflowId") or uuid.uuid4().hex
+        if sent.get("defaults"):
+            raise NeedsServer("the test mode does not apply the `defaults` of a workflow; write them in each task")
         steps = steps_of(workflow_id, sent["tasks"])
         for step in steps:
             step.parent = parent

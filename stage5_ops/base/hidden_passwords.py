@@ -56,6 +56,16 @@ def _of_document(document: Mapping[str, Any], exempt: Collection[str], project: 
     # A request for approval repeats a call as text.
     if isinstance(shown.get("http"), Mapping) and shown.get("content"):
         shown["content"] = call_text(shown["http"])
+    return _with_hidden_defaults(shown)
+
+
+def _with_hidden_defaults(shown: dict[str, Any]) -> dict[str, Any]:
+    """Hide each variable of a workflow's defaults that is hidden in a step, whose command shows it to be a password."""
+    match shown:
+        case {"defaults": {"env": dict(env)} as defaults, "tasks": dict(steps)}:
+            variables = (variable for step in steps.values() for variable in step.get("env", {}).items())
+            hidden = {name: text for name, text in variables if text == HIDDEN and name in env}
+            return shown | {"defaults": {**defaults, "env": env | hidden}}
     return shown
 
 

@@ -25,7 +25,8 @@ from dts_client.field_names import step_switch
 
 _TYPE_NAMES = frozenset({"str", "list[str]", "bool", "list[any]", "list[constrained-str]"})
 """Parts of a location that name a type, not a field."""
-_WORKFLOW_LEVEL_FIELDS = ["tasks", "notify", "lateAfter", "files"]
+_WORKFLOW_LEVEL_FIELDS = ["tasks", "defaults", "notify", "lateAfter", "files"]
+_DEFAULTS_FIELDS = ["env", "secrets", "retries", "timeout", "labels"]
 _STEP_FIELDS = [*WORKFLOW_FIELDS, "needs"]
 
 
@@ -145,12 +146,17 @@ class DocumentReader:
             return advice
         if similar := similar_fields(name, known):
             return Phrase(f"; did you mean {similar[0]!r}?", "document.near", similar[0])
+        if _is_defaults(path):
+            english = "; `defaults` takes only {}. Write other fields in the tasks"
+            return phrase("document.of-defaults", english, ", ".join(known))
         return ""
 
     def _fields_at(self, model: type[BaseModel], path: str) -> list[str]:
         """Return the fields that the object at this path takes."""
         if path == "workflow":
             return _WORKFLOW_LEVEL_FIELDS
+        if _is_defaults(path):
+            return _DEFAULTS_FIELDS
         keys = path.split(".")
         part = model
         if path:
@@ -209,6 +215,10 @@ class DocumentReader:
 def _is_step(path: str) -> bool:
     """The path of a step ends in `tasks.NAME`."""
     return path.split(".")[-2:-1] == ["tasks"]
+
+
+def _is_defaults(path: str) -> bool:
+    return path in ("defaults", "workflow.defaults")
 
 
 def _path_of(detail: ErrorDetails) -> tuple[str | int, ...]:

@@ -19,7 +19,7 @@ from common.features.schedules.summary import cron_line, is_bare_cron_line
 from common.features.schedules.timetable import Timetable
 from common.features.schedules.timing import LAST_DAY, Interval, format_time, parse_interval
 from common.features.workflows.function_names import tasks_by_path
-from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
+from common.features.workflows.mistakes import defaults_mistakes, files_of, task_mistakes, unused_files
 from common.text.durations import duration_text
 from common.text.passwords import HIDDEN
 from common.text.phrases import phrase
@@ -42,6 +42,7 @@ def mistakes_of_schedule(schedule: Timetable) -> Iterator[Mistake]:
         schedule_mistakes((), schedule),
         task_mistakes(tasks, around={When.SCHEDULE, *files_of(schedule, schedule.workflow)}),
         unused_files(tasks.values(), {(): schedule, ("workflow",): schedule.workflow}),
+        defaults_mistakes(("workflow",), schedule.workflow),
     )
     yield from unless_imported(schedule.task, findings)
 

@@ -86,6 +86,8 @@ def _workflow_of(schedule: Schedule, workflow: Workflow, schedule_id: str, turn:
     }
     own = {"workflow_id": turn.run_of(schedule_id), "tasks": tasks, "notify": workflow.notify or schedule.notify}
     own["files"] = workflow.files or schedule.files
+    # Its tasks have these values already.
+    own["defaults"] = None
     return workflow.model_copy(update=own | {"late_after": shortest(workflow.late_after, schedule.late_after)})
 
 

@@ -12,6 +12,7 @@ from common.features.admission.variables import When
 from common.features.stage5.files import bundles_of, nearest_files
 from common.features.stage5.flows.references import ITEM, Condition
 from common.features.stage5.http_call import HttpCall, values_in
+from common.features.workflows.defaults import unused_defaults
 from common.features.workflows.hidden_failures import hidden_failures
 from common.features.workflows.plain_references import Sources, plain_references
 from common.features.workflows.rollbacks import unclear_rollbacks
@@ -27,6 +28,7 @@ def mistakes_of_workflow(workflow: Workflow, around: Collection[When] = ()) -> I
     tasks: dict[Path, TaskSpec] = {("tasks", name): task for name, task in workflow.tasks.items()}
     yield from task_mistakes(tasks, around={*around, *files_of(workflow)})
     yield from unused_files(workflow.tasks.values(), {(): workflow})
+    yield from defaults_mistakes((), workflow)
     yield from notify_mistakes(("notify",), workflow.notify, unscheduled=not workflow.is_by_task)
 
 
@@ -42,6 +44,15 @@ def unused_files(tasks: Iterable[TaskSpec], around: Mapping[Path, Any]) -> Itera
     for path, part in around.items():
         if part and part.files and part.files not in used:
             yield Mistake((*path, "files"), "files", phrase("field.files-unused", english))
+
+
+def defaults_mistakes(path: Path, workflow: Workflow | None) -> Iterator[Mistake]:
+    """Yield the `defaults` that no task of the workflow at `path` gets."""
+    if not (workflow and workflow.defaults):
+        return
+    english = "no task gets it: a task's own value wins, and a step that names a job runs with that job's values"
+    for subpath in unused_defaults(workflow.document()):
+        yield Mistake((*path, "defaults", *subpath), subpath[-1], phrase("field.default-unused", english))
 
 
 def task_mistakes(

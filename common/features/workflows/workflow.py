@@ -8,7 +8,8 @@ from difflib import get_close_matches
 from graphlib import CycleError, TopologicalSorter
 from typing import Annotated, Any, ClassVar, Self
 
-from pydantic import Field, StringConstraints, field_validator, model_validator
+from pydantic import Field, StringConstraints, ValidationInfo, field_validator, model_validator
+from pydantic_core import to_json
 
 from common.domain.errors import InvalidWorkflow
 from common.domain.parsing.documents import DocumentReader
@@ -21,6 +22,7 @@ from common.features.stage5.files import FILES_OF_TASKS, BundleId, check_project
 from common.features.stage5.http_call import check_parameters
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.projects import PROJECT_FIELD, project_fields
+from common.features.workflows.defaults import StepDefaults, overriding_fields, with_defaults
 from common.features.workflows.step_spec import MAX_TASKS, WorkflowTaskSpec
 from common.features.workflows.value_types import check_use, returned_type
 from common.text.phrases import Phrase, phrase
@@ -32,6 +34,8 @@ ID = r"[A-Za-z0-9][A-Za-z0-9._-]{0,83}"
 NAME = r"[A-Za-z0-9][A-Za-z0-9_-]{0,35}"
 WorkflowId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Short enough that the id of a task can contain it, and long enough for the runs of schedules."""
+DEFAULTS = "env, secrets, retries, timeout and labels for all its tasks"
+"""The description of `defaults`."""
 _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
@@ -46,11 +50,27 @@ class Workflow(MayBeRun):
     has_parameters: ClassVar[bool] = False
 
     workflow_id: WorkflowId | None = Field(None, description="chosen by you, or by dts if it is left out")
+    # Before `tasks`, whose validator reads it.
+    defaults: StepDefaults | None = Field(None, description=DEFAULTS)
     tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000")
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     files: BundleId = Field("", description=FILES_OF_TASKS)
     project: ProjectId = Field(default="", description=PROJECT_FIELD)
+
+    @field_validator("tasks", mode="before")
+    @classmethod
+    def _with_defaults(cls, tasks: Any, info: ValidationInfo) -> Any:
+        """Copy `defaults` into the tasks. No other place does that."""
+        if not (info.data.get("defaults") and isinstance(tasks, dict)):
+            return tasks
+        defaults = info.data["defaults"].document()
+        if len(tasks) * len(to_json(defaults)) > LARGEST:
+            english = "with a copy of `defaults` each, they have more than {} bytes; put large values into files"
+            raise ValueError(phrase("workflow.large-defaults", english, LARGEST))
+        if any(isinstance(task, WorkflowTaskSpec) for task in tasks.values()):
+            raise TypeError("pass the tasks of a workflow with `defaults` as mappings")
+        return {name: with_defaults(task, defaults) if isinstance(task, dict) else task for name, task in tasks.items()}
 
     @field_validator("tasks", mode="before")
     @classmethod
@@ -172,7 +192,7 @@ class Workflow(MayBeRun):
         return _READER.of(cls, values)
 
     def document(self) -> dict[str, Any]:
-        """Return it as JSON has it, without default values and without its id."""
+        """Return it as JSON has it, without default values and without its id. Its tasks have their real values."""
         tasks = {
             name: task.model_dump(mode="json", by_alias=True, exclude_defaults=True)
             for name, task in self.tasks.items()
@@ -187,7 +207,12 @@ class Workflow(MayBeRun):
                 del tasks[name]["needs"]
         own = {"notify": self.notify, "lateAfter": self.late_after, "files": self.files}
         own |= {"project": self.project} if project_fields(self.project) else {}
-        return {"tasks": tasks, **{name: value for name, value in own.items() if value}}
+        document = {"tasks": tasks, **{name: value for name, value in own.items() if value}}
+        if not (self.defaults and (defaults := self.defaults.document())):
+            return document
+        for name, task in self.tasks.items():
+            tasks[name] |= overriding_fields(tasks[name], vars(task), defaults)
+        return {"defaults": defaults, **document}
 
     def as_request(self) -> dict[str, Any]:
         """Return the `document` with which it is submitted."""

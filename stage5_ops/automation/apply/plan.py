@@ -13,6 +13,7 @@ from common.features.operations.declarations import Document
 from common.features.schedules.schedule import Schedule
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.scope import is_admin_of
+from common.features.workflows.defaults import as_written
 from common.service.diff import FieldChange, changed_fields
 from dts_client.apply_types import Effective
 from stage5_ops.automation.apply.added_needs import KEPT, with_added_needs
@@ -251,6 +252,8 @@ def _compare(plan: Plan, definition: Definition, old: Stored | None, mark: str) 
 
 
 def _differences(kind: Kind, before: Document, after: Document) -> list[FieldChange]:
+    before = as_written(before)
+    after = as_written(after)
     return changed_fields(kind.compared(before, after), kind.compared(after, before))
 
 

@@ -5,6 +5,7 @@ from typing import Any
 
 from common.features.notifications.receivers import list_receivers, secrets_of_receivers
 from common.features.operations.declarations import Document
+from common.features.workflows.defaults import as_written
 from common.text.yaml_files import MAX_FILE, yaml_text
 from stage5_ops.automation.apply.kinds import Stored
 from stage5_ops.automation.jobs.console.definition import file_fields
@@ -34,7 +35,7 @@ def _fields(stored: Stored) -> Document:
     if stored["kind"] == "job":
         return file_fields({"jobId": stored["id"], **stored["definition"]})
     # UTC is not stored. Without it, applying the file in another zone would warn.
-    return {"scheduleId": stored["id"], "timezone": "UTC", **stored["definition"]}
+    return {"scheduleId": stored["id"], "timezone": "UTC", **as_written(stored["definition"])}
 
 
 def _lacking(found: Sequence[Stored], paused: set[str]) -> dict[str, set[str]]:

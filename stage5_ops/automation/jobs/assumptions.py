@@ -36,7 +36,7 @@ def _missing_zone(job: Job) -> Path:
 def empty_timeouts(definition: Job | Schedule, values: Mapping[str, Any]) -> Iterator[Mistake]:
     """Yield each `timeout: null` in the `values` that the definition was read from."""
     english = "an empty value means the default of 1h. Write `timeout: 30d` for the longest limit, or remove the field"
-    for path in tasks_by_path(definition.task, definition.workflow):
+    for path in (("workflow", "defaults"), *tasks_by_path(definition.task, definition.workflow)):
         task: Any = values
         for key in path:
             task = task.get(key) if isinstance(task, Mapping) else None

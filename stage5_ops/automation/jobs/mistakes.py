@@ -16,7 +16,7 @@ from common.features.schedules.runs import SCHEDULED_AT
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.expansion import MACHINE
 from common.features.workflows.function_names import tasks_by_path
-from common.features.workflows.mistakes import files_of, task_mistakes, unused_files
+from common.features.workflows.mistakes import defaults_mistakes, files_of, task_mistakes, unused_files
 from common.features.workflows.plain_references import plain_references
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.text.phrases import phrase
@@ -87,6 +87,7 @@ def _mistakes(definition: Job) -> Iterator[Mistake]:
             yield from unless_ignored(task, Kind.VARIABLE, mistake)
     yield from job_field_mistakes(definition)
     yield from unused_files(tasks.values(), {(): definition, ("workflow",): definition.workflow})
+    yield from defaults_mistakes(("workflow",), definition.workflow)
     of_tasks = task_mistakes(tasks, parameters, _possible_conditions(definition))
     # For $PARAM_NAME, `_of_task` has the better advice.
     yield from (mistake for mistake in of_tasks if not _REFERENCE.fullmatch(mistake.written))

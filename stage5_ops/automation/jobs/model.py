@@ -23,8 +23,9 @@ from common.features.schedules.timetable import ID, LARGEST, Timetable, load_zon
 from common.features.stage5.fields import LATE_AFTER, LateAfter
 from common.features.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, check_projects
 from common.features.stage5.jobs.parameter_names import check_names
+from common.features.workflows.defaults import StepDefaults
 from common.features.workflows.step_spec import WorkflowTaskSpec
-from common.features.workflows.workflow import Workflow
+from common.features.workflows.workflow import DEFAULTS, Workflow
 from common.text.durations import parse_duration
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.json_reader import load_json
@@ -96,10 +97,18 @@ class JobWorkflowTask(WorkflowTaskSpec):
     approval: ApprovalField = Field(None, description="a second person must approve it, once its needs are met")
 
 
+class JobStepDefaults(StepDefaults):
+    """Values for all steps of a job. Maps are merged, and a step's own value wins."""
+
+    env: Env = Field(default_factory=dict, description="variables of each step")
+    labels: Labels = Field(default_factory=dict, description="only agents with these labels run the steps")
+
+
 class JobWorkflow(Workflow):
     """The workflow of a job."""
 
     has_parameters: ClassVar[bool] = True
+    defaults: JobStepDefaults | None = Field(None, description=DEFAULTS)
     tasks: dict[str, JobWorkflowTask] = Field(description="name -> task; up to 1,000")  # type: ignore[assignment]
 
 

@@ -314,10 +314,11 @@ def _fields(found: Mapping[str, object], *names: str) -> dict[str, object]:
 
 def _definition(found: JobDocument) -> dict[str, object]:
     """Return all that a job's file has besides id, title, description and parameters, including any new field."""
+    from common.features.workflows.defaults import as_written
     from stage5_ops.automation.jobs.model import RESPONSE_FIELDS
 
     others = {"jobId", "title", "description", "params", "stuck", "pauses", *RESPONSE_FIELDS}
-    return _fields(found, *(name for name in found if name not in others))
+    return as_written(_fields(found, *(name for name in found if name not in others)))
 
 
 def _print_job(

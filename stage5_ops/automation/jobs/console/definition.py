@@ -7,6 +7,7 @@ from typing import Any
 from flask import Response, request
 
 from common.features.notifications.urls import hide_urls
+from common.features.workflows.defaults import as_written
 from common.text.durations import duration_text
 from common.text.phrases import phrase
 from common.text.yaml_files import yaml_text
@@ -59,7 +60,7 @@ def as_yaml(visit: PageRequest, job: JobDocument) -> str:
 
 def file_fields(job: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a job as people write them in a file."""
-    written = {name: value for name, value in job.items() if is_written(name, value)}
+    written = {name: value for name, value in as_written(job).items() if is_written(name, value)}
     definition: dict[str, Any] = {
         name: deepcopy(value) for name, value in written.items() if name not in RESPONSE_FIELDS
     }
@@ -67,6 +68,7 @@ def file_fields(job: Mapping[str, Any]) -> dict[str, Any]:
     if "schedule" in definition:
         definition["schedule"].setdefault("timezone", "UTC")
     parts = [definition, *(definition.get(name, {}) for name in ("task", "workflow", "schedule"))]
+    parts.append(definition.get("workflow", {}).get("defaults", {}))
     for part in (*parts, *definition.get("workflow", {}).get("tasks", {}).values()):
         if part.get("approval") == {}:
             part["approval"] = True

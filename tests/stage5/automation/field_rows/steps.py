@@ -77,6 +77,7 @@ REFERENCE: list[Warned | Counts] = [
 WORKFLOW: list[Warned | Counts] = [
     Counts("workflowId", "the same id with other fields is a conflict"),
     Refused("tasks", {"tasks": {"a": {**TRUE, "requestId": "r"}}}, "workflowId", {"workflowId": "r"}),
+    Warned("defaults", {"defaults": {"retries": 2}, "tasks": {"a": JOB}}, "no task gets", {"defaults": {"retries": 2}}),
     Warned("notify", {"notify": {"url": "mailto:a@example.com", "after": 3}}, "count together", {}),
     Counts("lateAfter", "only a shorter one of its job or schedule overrules it; see their rows"),
     Counts("files", "each step without its own gets them; see the row of a job's `files`"),
