@@ -209,6 +209,9 @@ def _convert_field(value: Any, name: str, parent: Mapping[Any, Any], fields: Sch
     # The schema allows any JSON for CALL tasks, but other tasks take only texts.
     if name == "args" and not _is_call(parent):
         return _convert(value, _LIST_OF_TEXTS, name, definitions)
+    # The model refuses so many steps without reading them, so they need no conversion.
+    if name == "tasks" and isinstance(value, Mapping) and len(value) > fields[name].get("maxProperties", len(value)):
+        return value
     # Only a step has `forEach`. Its command gets these values as text, in environment variables.
     becomes_variables = name in ("params", "forEach") and "forEach" in fields and _is_command(parent)
     if becomes_variables:

@@ -36,6 +36,8 @@ WorkflowId = Annotated[str, StringConstraints(pattern=rf"^{ID}$")]
 """Short enough that the id of a task can contain it, and long enough for the runs of schedules."""
 DEFAULTS = "env, secrets, retries, timeout and labels for all its tasks"
 """The description of `defaults`."""
+TASKS_SCHEMA: dict[str, Any] = {"maxProperties": MAX_TASKS}
+"""The limit in the JSON schema of `tasks`, where `coerce` reads it."""
 _NOT_IN_TASKS = {
     "taskId": "the id of a task is made of the workflow's id and the task's name",
     "requestId": "give the workflow a workflowId: repeating the request is safe then",
@@ -52,7 +54,7 @@ class Workflow(MayBeRun):
     workflow_id: WorkflowId | None = Field(None, description="chosen by you, or by dts if it is left out")
     # Before `tasks`, whose validator reads it.
     defaults: StepDefaults | None = Field(None, description=DEFAULTS)
-    tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000")
+    tasks: dict[str, WorkflowTaskSpec] = Field(description="name -> task; up to 1,000", json_schema_extra=TASKS_SCHEMA)
     notify: NotifyField | None = Field(None, description="who is notified when the workflow as a whole fails")
     late_after: LateAfter | None = Field(None, description=LATE_AFTER)
     files: BundleId = Field("", description=FILES_OF_TASKS)
@@ -79,6 +81,14 @@ class Workflow(MayBeRun):
             for field, instead in _NOT_IN_TASKS.items():
                 if isinstance(task, dict) and task.get(field):
                     raise ValueError(f"{str(name)[:50]}.{field}: {instead}")
+        return tasks
+
+    @field_validator("tasks", mode="before")
+    @classmethod
+    def _counted(cls, tasks: Any) -> Any:
+        # pydantic calls the last of these validators first. So no task of a workflow that has too many is read.
+        if isinstance(tasks, dict):
+            check_count(len(tasks))
         return tasks
 
     @field_validator("tasks")

@@ -17,6 +17,9 @@ from common.text.syntax.yaml_hints import QUOTE, TAG, Path, YamlSource
 
 MAX_VALUES, MAX_TEXT = 500_000, 10_000_000
 """How many keys and values a file may have, and how many characters in them, with all aliases expanded."""
+_MAX_STEPS = 1000
+"""The limit of a workflow. It is also checked here, because reading 50,000 steps takes a second."""
+_PATHS_OF_STEPS = (("tasks",), ("workflow", "tasks"))
 _MEANINGS: tuple[tuple[re.Pattern[str], Callable[[str], Any]], ...] = (
     (re.compile(r"|~|null|Null|NULL"), lambda _: None),
     (re.compile(r"true|True|TRUE|false|False|FALSE"), lambda text: text.lower() == "true"),
@@ -168,6 +171,9 @@ class _Builder:
             self._source.check_key(event, key, flow=flow)
             if key in found:
                 raise DuplicateKey(key, line, found.lines[key], _duplicate_key_hint(key, path))
+            if len(found) > _MAX_STEPS and path in _PATHS_OF_STEPS:
+                english = "a workflow has 1 to {} tasks; split it into jobs, or use `forEach`"
+                raise BadSyntax(line, phrase("yaml.many-steps", english, f"{_MAX_STEPS:,}"))
             found[key], found.lines[key] = self._value(next(self._events), (*path, key)), line
         return _merged(found) if "<<" in found else found
 

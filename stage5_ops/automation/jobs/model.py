@@ -25,7 +25,7 @@ from common.features.stage5.files import FILES_OF_TASKS, BundleId, bundles_of, c
 from common.features.stage5.jobs.parameter_names import check_names
 from common.features.workflows.defaults import StepDefaults
 from common.features.workflows.step_spec import WorkflowTaskSpec
-from common.features.workflows.workflow import DEFAULTS, Workflow
+from common.features.workflows.workflow import DEFAULTS, TASKS_SCHEMA, Workflow
 from common.text.durations import parse_duration
 from common.text.phrases import Phrase, in_sequence, phrase
 from common.text.syntax.json_reader import load_json
@@ -109,7 +109,9 @@ class JobWorkflow(Workflow):
 
     has_parameters: ClassVar[bool] = True
     defaults: JobStepDefaults | None = Field(None, description=DEFAULTS)
-    tasks: dict[str, JobWorkflowTask] = Field(description="name -> task; up to 1,000")  # type: ignore[assignment]
+    tasks: dict[str, JobWorkflowTask] = Field(  # type: ignore[assignment]
+        description="name -> task; up to 1,000", json_schema_extra=TASKS_SCHEMA
+    )
 
 
 class JobSchedule(Timetable):
