@@ -76,7 +76,8 @@ class Definitions:
         if (schedule := documents.get(job_id)) and not schedule.get("job"):
             old = old.model_copy(update={"kind": "schedule", "created_at": created_at})
             return make_rule(old, schedule, _readable({job_id: schedule}), self._sources)
-        return old.model_copy(update={"is_removed": True, "schedules": (), "leader": None, "sources": ()})
+        without_starts = {"schedules": (), "leader": None, "inputs": None, "needs_inputs": False, "sources": ()}
+        return old.model_copy(update={"is_removed": True, **without_starts})
 
     def _present_id(self, job_id: str) -> str:
         """An apply renames a job before it changes those that name it. Their days must count meanwhile."""

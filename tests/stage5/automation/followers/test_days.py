@@ -1,4 +1,4 @@
-"""A follower that counts its day in UTC is refused. A stored one keeps that day, and is warned."""
+"""A follower that gets no day from its leader, and counts its own in UTC, is refused. A stored one is warned."""
 
 import json
 import re
@@ -19,6 +19,7 @@ pytestmark = pytest.mark.long
 office = nesting.office
 DAY = {"day": {"type": "date", "default": "yesterday"}}
 LOAD: dict[str, Any] = {"task": PLAIN, "params": DAY, "schedule": {"cron": "40 1 * * *", "timezone": "Asia/Shanghai"}}
+LOAD["repair"] = "last"
 MAIL: dict[str, Any] = {"task": PLAIN, "params": DAY, "after": {"job": "load"}}
 NIGHT = "2026-03-09T17:40:00.000Z"
 """01:40 on 10 March in Shanghai."""
@@ -85,3 +86,9 @@ def test_each_way_to_count_in_utc_gets_its_advice(change: dict[str, Any], advice
     mistakes = day_mistakes(Job.of(MAIL | change), others.get)
 
     assert "".join(mistake.why.split("`")[1] for mistake in mistakes) == advice
+
+
+def test_a_follower_takes_the_day_of_a_leader_whose_days_count(office: Nesting) -> None:
+    office.put("ann", "jobs/load", **LOAD | {"repair": "all"})
+    assert not office.put("ann", "jobs/mail", **MAIL).get("warnings")
+    assert follow(office, NIGHT) == ("2026-03-09", [])

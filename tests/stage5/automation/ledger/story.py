@@ -13,7 +13,7 @@ from tests.stage5.automation.ledger.system import System
 FIRST_DAYS = ("03-01", "03-09", "03-23", "03-30", "10-26")
 """Summer time begins or ends soon after most of them, in one of the zones."""
 KINDS = (setups.payout, setups.night, setups.payout, setups.hourly)
-REASONS = ("cancelled", "missed", "not-started", "schedule-changed", "schedule-paused", "unknown")
+REASONS = ("cancelled", "missed", "not-started", "outdated", "schedule-changed", "schedule-paused", "unknown")
 
 
 class Story(Edited):

@@ -31,19 +31,21 @@ def test_it_is_skipped_and_names_the_run_that_has_done_its_work(chain: Nights) -
     chain.finish(chain.run("pay", day=MONDAY))
     end_ledger(chain)
     assert chain.ready() == []
-    assert chain.undone() == []
+    assert chain.undone() == [f"pay {MONDAY} outdated"]
     assert "pay#1" in chain.jobs.job("pay")["lastSkip"]["reason"]
     (start,) = StoreFollowers.on(chain.service).follower_starts("pay")
     assert (start["state"], start["reason"]) == ("once", "pay#1")
 
 
-@pytest.mark.parametrize(("ok", "owed"), [(True, []), (False, [f"pay {MONDAY}"])])
-def test_the_run_in_progress_takes_over_its_day(chain: Nights, ok: bool, owed: list[str]) -> None:
+@pytest.mark.parametrize("ok", [True, False])
+def test_the_start_waits_for_a_run_in_progress_and_repeats_only_a_failure(chain: Nights, ok: bool) -> None:
     by_hand = chain.run("pay", day=MONDAY)
     end_ledger(chain)
     assert chain.ready() == [by_hand]
     chain.finish(by_hand, ok=ok)
-    assert chain.owed() == owed
+    assert chain.undone() == [f"pay {MONDAY} {'outdated' if ok else 'failed'}"]
+    Followers(chain.store, "manager-1").step()
+    assert len(chain.ready()) == (0 if ok else 1)
 
 
 def test_a_day_older_than_the_records_is_listed(chain: Nights) -> None:
@@ -55,18 +57,19 @@ def test_a_day_older_than_the_records_is_listed(chain: Nights) -> None:
 
 def test_its_own_followers_are_listed_if_the_earlier_run_has_left_them_out(chain: Nights) -> None:
     chain.follower("mail", "pay", SAME_DAY, params=DAY)
+    chain.finish(chain.fire("ledger", MONDAY))
     chain.submit({"pay": {"job": "pay", "params": {"day": MONDAY}}})
     chain.finish("w.pay")
-    end_ledger(chain)
+    Followers(chain.store, "manager-1").step()
     assert chain.undone() == [f"mail {MONDAY} not-started"]
 
 
-def test_a_follower_that_counts_its_own_day_is_not_repeated_after_an_older_day(chain: Nights) -> None:
+def test_a_follower_with_its_own_word_does_the_older_day_of_its_leader(chain: Nights) -> None:
     chain.follower("pay", "ledger", {}, params=DAY)
     chain.finish(chain.fire("ledger", TUESDAY))
     chain.finish(chain.follow())
 
     end_ledger(chain)
 
-    assert chain.ready() == []
-    assert "pay#1 has done this work" in chain.jobs.job("pay")["lastSkip"]["reason"]
+    (run,) = chain.ready()
+    assert chain.store.get(run).job.params == {"day": MONDAY}

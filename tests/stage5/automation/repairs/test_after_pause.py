@@ -114,7 +114,7 @@ def test_a_schedule_that_reads_its_time_owes_its_newest_times(morning: Morning) 
 def test_a_follower_keeps_the_day_on_which_it_was_left_out_also_after_a_run_by_hand(morning: Morning) -> None:
     morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
     pause_id = pause(morning, "mail", nights=0)
-    morning.start("pay")
+    morning.start("pay", day="2027-03-01")
     morning.rounds()
     morning.scan()
     morning.rounds()

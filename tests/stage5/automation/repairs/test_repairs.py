@@ -146,11 +146,12 @@ def test_a_changed_workflow_without_secrets_is_retried_in_its_revision(morning: 
 
 def test_the_plan_leaves_out_work_in_progress_but_not_the_leader_of_a_done_follower(morning: Morning) -> None:
     morning.follower("book", "pay")
+    morning.start("book", day="2027-03-02")
+    morning.rounds()
     morning.bad_nights(2)
     failed = [{"taskId": run} for run in morning.runs_of("pay")]
     shown = morning.plan()["runs"]
     morning.start("pay", day="2027-03-03")
-    morning.start("book", day="2027-03-02")
     assert morning.left_out() == ["running"]
     morning.rounds()
 

@@ -124,8 +124,8 @@ def test_a_cell_without_open_work_plans_nothing(morning: Morning) -> None:
 
 def test_a_follower_that_is_ticked_with_its_job_runs_once(morning: Morning) -> None:
     morning.follower("mail", "pay")
-    morning.bad_nights(1)
     morning.given(morning.start("mail", day="2027-03-02"), fails=True)
+    morning.bad_nights(1)
     browser = morning.browser("ann")
 
     plan = tick(browser, "pay/2027-03-02", "mail/2027-03-02")

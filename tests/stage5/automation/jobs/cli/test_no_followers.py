@@ -48,7 +48,7 @@ def test_a_start_without_followers_starts_none(
     put_mail(client)
     backfill(dts, 1, 1)
     end(agent, ok=False)
-    client.run_job("mail", DAY)
+    client.run_job("mail", DAY, again=True)
     end(agent, ok=True)
 
     started = dts(*command.split(), "--no-followers")

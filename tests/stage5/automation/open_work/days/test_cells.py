@@ -73,7 +73,7 @@ def test_a_run_with_yesterday_is_under_the_day_that_it_does_and_so_are_followers
 
     for job_id in ("pay", "same", "undated"):
         assert month.row(job_id) == ["no-record not-recorded", "done", "not-due later"], job_id
-    assert month.row("own-date", 4)[-1] == "done"
+    assert month.row("own-date") == ["no-record not-recorded", "no-record not-recorded", "done"]
 
 
 def test_a_run_without_a_date_is_under_the_day_of_its_time_in_the_zone_of_its_schedule(month: June) -> None:

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from common.features.schedules.schedule import Schedule
+from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.repairs.closing import StoreClosing
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.days.june import June, june
@@ -121,7 +122,7 @@ def test_a_follower_has_the_rows_whose_values_it_takes(month: June) -> None:
     assert states(month, "sum") == {}
 
 
-def test_a_follower_does_not_wait_for_a_region_that_it_has_done_after_a_manual_run(month: June) -> None:
+def test_a_follower_waits_for_a_region_that_was_done_with_other_values_until_that_is_closed(month: June) -> None:
     add_payout(month)
     month.follower("mail", "pay", SAME_REGION, params=REGION)
     month.follower("file", "mail", SAME_REGION, params=REGION)
@@ -129,13 +130,17 @@ def test_a_follower_does_not_wait_for_a_region_that_it_has_done_after_a_manual_r
         month.fail(region, june(1))
     month.run("pay", day=june(1), region="eu", batch=50)
     month.finish_families()
+    assert [work.get("waitsFor") for work in month.work("mail", 1)] == ["pay", "pay"]
+    closing = StoreClosing.on(month.service)
+    closing.close_work("pay", None, "paid with batch=50", ANN, june(1), ["region=eu"])
+    Followers(month.store, "manager-1").step()
+    month.finish_families()
 
     for follower, leader in (("mail", "pay"), ("file", "mail")):
         pieces = [(work["state"], work["params"]["region"], work.get("waitsFor")) for work in month.work(follower, 1)]
         assert pieces == [("open", "us", leader), ("done", "eu", None)]
 
     (unpaid,) = [work["workId"] for work in month.work("pay", 1) if work["params"]["region"] == "us"]
-    closing = StoreClosing.on(month.service)
     (unsent,) = closing.close_work("pay", [unpaid], "the bank has paid it", ANN)["undone"]
     closing.close_work("mail", [unsent["workId"]], "the bank has sent it", ANN)
     assert [work["state"] for work in month.work("mail", 1)] == ["closed", "done"]
