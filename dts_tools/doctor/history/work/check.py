@@ -11,6 +11,7 @@ from redis import Redis
 from common.store.keys import Keys
 from dts_tools.doctor.history.invariants import Violation
 from dts_tools.doctor.history.work.indexes import check_indexes
+from dts_tools.doctor.history.work.inputs import check_inputs
 from dts_tools.doctor.history.work.outcomes import check_decisions, check_failures
 from dts_tools.doctor.history.work.passed_periods import check_passed_periods
 from dts_tools.doctor.history.work.repeats import check_repeats
@@ -43,6 +44,7 @@ def _check_job(redis: Redis, keys: Keys, job_id: str, clock_jumped: float) -> It
     if work.mode != "last":
         yield from check_repeats(work, runs)
         yield from check_decisions(work, runs)
+        yield from check_inputs(work, redis, keys)
         yield from check_passed_periods(work, redis, keys)
 
 

@@ -16,6 +16,8 @@ def check_indexes(work: StoredWork, runs: Sequence[WorkRun]) -> Iterator[Violati
 
 def _list_of(record: Record) -> str:
     state = record.get("state")
+    if record.get("isBlocked"):
+        return "blocked"
     if state in ("done", "closed") or not record.get("owed"):
         return "settled"
     if state == "superseded":

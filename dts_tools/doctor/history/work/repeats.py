@@ -42,7 +42,8 @@ def _values(work: StoredWork, run: WorkRun) -> str:
 
 def _may_repeat(work: StoredWork, run: WorkRun) -> bool:
     """Without `once`, a step follows the run around it, and some starts are meant to repeat their work."""
-    is_meant = run.is_inner or run.piece.get("passes") or run.piece.get("isOnlyManual")
+    is_meant = run.is_inner or "done" in run.piece.get("passes", "") or run.piece.get("isOnlyManual")
+    is_meant = is_meant or run.fields["workOutdated"]
     return bool(run.fields["again"] or (is_meant and work.mode != "once"))
 
 

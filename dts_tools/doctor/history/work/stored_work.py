@@ -13,7 +13,7 @@ from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.scanning import scan_members
 
-LISTS = ("failed", "paused", "schedule-paused", "undone", "waiting", "settled")
+LISTS = ("failed", "paused", "schedule-paused", "undone", "waiting", "blocked", "settled")
 ALWAYS_KEPT = 400
 """A job drops no record of done or closed work until it has so many."""
 _DECIDE_THE_WORK = ("once", "repair", "params", "timezone", "after", "workflow")

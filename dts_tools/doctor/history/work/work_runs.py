@@ -22,7 +22,7 @@ from dts_tools.doctor.scanning import scan_members
 
 _FROM_OUTSIDE = (Reason.TIMEOUT, Reason.AGENT_LOST, Reason.AGENT_STOPPED, Reason.FENCED)
 _FIELDS = (
-    *("piece", "work", "workTick", "workProvisional", "again", "doneBy", UNRESOLVED),
+    *("piece", "work", "workTick", "workProvisional", "workOutdated", "again", "doneBy", UNRESOLVED),
     *("jobParams", "jobStartedBy", "jobNumber", "createdAt", "cancelled", "workflow", "parent"),
 )
 

@@ -63,6 +63,9 @@ local function on_begin(record, name)
   redis.call(string.find(name, '^task:') and 'HSET' or 'HSETNX', space .. name, 'workInputs', count)
   record.seenInputs = math.max(record.seenInputs or 0, tonumber(hmget(space .. name, 'workInputs')))
   record.waitsFor, record.dueStart = nil, nil
+  if record.state == 'outdated' then
+    redis.call('HSET', space .. name, 'workOutdated', 1)
+  end
 end
 
 -- Called when the success of a run decides its record.

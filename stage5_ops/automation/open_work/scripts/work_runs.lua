@@ -6,6 +6,7 @@
 --   workRepeats      it does the work a second time, so its steps may too
 --   workProvisional  a schedule will ask for its work again
 --   workInputs       how many successes there were when it began, and `workMade` the number of its own (inputs.lua)
+--   workOutdated     its work was done before, with an older input
 -- The field `tracked` marks the tasks of such runs that have no job.
 local Ends = require 'stage5_ops.automation.jobs.flows.scripts.ends'
 local Inputs = require 'stage5_ops.automation.open_work.scripts.inputs'

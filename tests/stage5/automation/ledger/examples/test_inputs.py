@@ -1,5 +1,7 @@
 """A follower does each period once, when all its inputs are done, and is never green over a newer input."""
 
+import json
+
 import pytest
 
 from stage5_ops.automation.open_work.operations import StoreOpenWork
@@ -119,6 +121,17 @@ def test_an_input_that_is_redone_without_followers_leaves_the_day_outdated(lab: 
     assert (lab.did("report"), lab.open("report")) == (["03-01"], {"03-01": "outdated"})
     assert lab.hand("report", "03-01") == "started"
     assert lab.cell("report", "03-01") == ["done"]
+
+
+def test_the_checker_finds_a_day_that_is_green_over_a_newer_input(lab: Lab) -> None:
+    lab.put(ORDERS, REPORT)
+    lab.until("03-02T03")
+    lab.hand("orders", "03-01", again=True)
+    assert lab.system.cluster.violations() == []
+    redis = lab.system.cluster.redis
+    ((work_id, text),) = redis.hgetall("work:report:records").items()
+    redis.hset("work:report:records", work_id, json.dumps(json.loads(text) | {"usedInputs": 1}))
+    assert [violation[:3] for violation in lab.system.cluster.violations()] == ["I59"]
 
 
 @pytest.mark.parametrize(("params", "day"), [(YESTERDAY, "01-10"), (TODAY, "01-11"), (DAY, "01-10")])
