@@ -112,6 +112,8 @@ class OpenWork(TypedDict):
     """An unfinished run of the same work."""
     partlyDoneBy: str | None
     """The name of another run that has done some of its steps since, and did not succeed."""
+    dayOfHour: NotRequired[str]
+    """If its period is an hour: the day on which that begins in the job's time zone."""
     otherSuccess: NotRequired[str]
     """With the reason `unknown`: the name of a run that has done its day with values that no schedule has."""
 
@@ -223,7 +225,9 @@ def in_progress_error(run_names: Sequence[str]) -> str:
 
 
 def is_for_day(work: OpenWork, day: str) -> bool:
-    """Return whether this is one of its days. A date also matches the planned times of that day."""
+    """Return whether this is one of its days. A date also matches the hours and planned times of that day."""
+    if "dayOfHour" in work:
+        return day in (work["dayOfHour"], *work["days"])
     return any(day in (own, own.partition("T")[0]) for own in work["days"])
 
 

@@ -53,7 +53,7 @@ class WorkToClose(BaseModel):
     )
     note: str = Field(pattern=r"\S", max_length=model.LONGEST_NOTE, description="why it need not run")
     day: Condition | None = Field(
-        None, description="instead of workIds: the open work of this date, or else all that schedules ask for on it"
+        None, description="instead of workIds: the open work of this date, hour or month, or else its scheduled work"
     )
     params: dict[str, Any] | None = Field(None, description="with `day`: only the work with these values")
 

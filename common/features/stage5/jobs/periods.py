@@ -52,7 +52,8 @@ def type_of_label(value: object) -> PeriodType | None:
     """Return the type of an existing hour, day or month; None for any other value."""
     found = _LABEL.fullmatch(value) if isinstance(value, str) else None
     with suppress(ValueError):
-        if found and start_of(found[0]):
+        if found:
+            start_of(found[0])
             return next(period_type for period_type in PERIOD_TYPES if found[period_type])
     return None
 
