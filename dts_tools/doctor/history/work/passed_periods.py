@@ -4,7 +4,7 @@ It computes the periods from the timetable, from the last change of the schedule
 """
 
 from collections.abc import Iterator, Mapping
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 from redis import Redis
@@ -14,7 +14,7 @@ from common.features.schedules.stage5 import stored_calendars
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import Timing, format_time, parse_time
-from common.features.stage5.jobs.periods import shift_of
+from common.features.stage5.jobs.periods import Shift, label_at, shift_of, start_of
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
@@ -25,8 +25,8 @@ SHOWN = 3
 LONGEST = 400 * 86_400
 """How many seconds before the mark are checked. Older records are dropped."""
 
-DayCounts = list[tuple[str, int]]
-"""Each has a time zone, and a distance from today."""
+DayCounts = list[tuple[str, Shift]]
+"""Each has a time zone, and a distance from the current hour, day or month."""
 
 
 def check_passed_periods(work: StoredWork, redis: Redis, keys: Keys) -> Iterator[Violation]:
@@ -57,14 +57,14 @@ def _lost_periods(
     counts = _day_counts(work.rule, values, stored.schedule.timezone)
     if not (end and counts):
         return []
-    since = max(since, int(datetime.fromisoformat(end[:10]).timestamp()) - LONGEST)
+    since = max(since, int(start_of(end[:10]).timestamp()) - LONGEST)
     recorded = set()
     for record in work.records.values():
         if _has_values(work, record, values):
             recorded |= {record.get("period"), record.get("day")}
     lost = []
     for period in (
-        map(format_time, timing.times(since)) if work.rule["unit"] == "time" else _days(timing, since, counts)
+        map(format_time, timing.times(since)) if work.rule["unit"] == "time" else _periods(timing, since, counts)
     ):
         if period >= end:
             break
@@ -84,17 +84,24 @@ def _has_values(work: StoredWork, piece: Mapping[str, Any], values: Mapping[str,
 def _day_counts(rule: Mapping[str, Any], values: Mapping[str, Any], zone: str) -> DayCounts:
     """Return nothing for a schedule with a fixed date."""
     if dates := items_of(map(values.get, rule["days"])):
-        shifts = [shift for shift in map(shift_of, dates) if shift and shift.type == "date"]
+        shifts = list(filter(None, map(shift_of, dates)))
         is_moving = len(shifts) == len(dates)
-        return [(rule["timezone"] or zone, shift.periods) for shift in shifts] if is_moving else []
-    of_steps = [(step["own_zone"] or zone or step["default_zone"], step["shift"]) for step in rule["step_days"]]
-    return of_steps or ([(zone, 0)] if rule["unit"] else [])
+        return [(rule["timezone"] or zone, shift) for shift in shifts] if is_moving else []
+    of_steps = [
+        (step["own_zone"] or zone or step["default_zone"], Shift(step.get("type", "date"), step["shift"]))
+        for step in rule["step_days"]
+    ]
+    return of_steps or ([(zone, Shift("date", 0))] if rule["unit"] else [])
 
 
-def _days(timing: Timing, after: int, counts: DayCounts) -> Iterator[str]:
-    """Yield the days that the times after this one work on."""
+def _periods(timing: Timing, after: int, counts: DayCounts) -> Iterator[str]:
+    """Yield the hours, days or months that the times after this one work on."""
     while (time := timing.next(after)) is not None:
-        clocks = [(datetime.fromtimestamp(time, load_zone(zone).info), timedelta(shift)) for zone, shift in counts]
-        yield str(min(now.date() + shift for now, shift in clocks))
-        midnights = (now.replace(hour=0, minute=0, second=0) + timedelta(days=1) for now, _ in clocks)
-        after = max(time, int(min(midnight.timestamp() for midnight in midnights)) - 1)
+        clocks = [(datetime.fromtimestamp(time, load_zone(zone).info), shift) for zone, shift in counts]
+        yield min(label_at(now, shift) for now, shift in clocks)
+        after = max(time, min(_start_of_next_period(now, shift) for now, shift in clocks) - 1)
+
+
+def _start_of_next_period(now: datetime, shift: Shift) -> int:
+    start = start_of(label_at(now, Shift(shift.type, 1)))
+    return int((start if shift.type == "hour" else start.replace(tzinfo=now.tzinfo)).timestamp())

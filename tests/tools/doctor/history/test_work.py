@@ -114,6 +114,24 @@ def test_each_time_must_have_a_record_if_each_is_work_of_its_own(payouts: Payout
     assert payouts.violations() == [f"I54 schedule eu: the work of {DAY}T12:30:00Z has no record"]
 
 
+@pytest.mark.parametrize(
+    ("period", "word", "cron", "hours", "label"),
+    [("hour", "last-hour", "30 * * * *", 1, f"{DAY}T11:00Z"), ("month", "last-month", "0 2 2 * *", 24, "2027-02")],
+)
+def test_each_hour_or_month_must_have_a_record(
+    payouts: Payouts, *, period: str, word: str, cron: str, hours: int, label: str
+) -> None:
+    payouts.define(params={"region": {}, period: {"type": period, "default": word}})
+    payouts.schedule("eu", cron, paused=True)
+    payouts.pass_hours(hours)
+    assert len(payouts.open_work()) == 1
+    assert not payouts.violations()
+
+    forget(payouts, only_record(payouts))
+
+    assert payouts.violations() == [f"I54 schedule eu: the work of {label} has no record"]
+
+
 @both_modes
 def test_a_second_run_of_done_work_needs_somebody_who_insists(payouts: Payouts, mode: Any) -> None:
     define(payouts, **mode)
