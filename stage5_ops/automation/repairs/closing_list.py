@@ -136,7 +136,7 @@ def _waiting_row(key: str, piece: Piece, leader: ClosingRow) -> ClosingRow:
         key=key,
         jobId=piece.job_id,
         params=dict(piece.params),
-        days=[period.day] if period.day and not period.is_due_time else leader["days"],
+        days=[period.label] if period.label and not period.is_due_time else leader["days"],
         plannedAt=piece.planned_at,
         work=None,
         leaders=[],

@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Sequence
-from datetime import date
 from typing import TYPE_CHECKING
 
 import click
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
     "days",
     metavar="DATE",
     multiple=True,
-    help="Close only the work for this date, as `dts status` shows it. It can be a future day. Repeatable.",
+    help="Close only the work for this date, hour or month, as `dts status` shows it, also in advance. Repeatable.",
 )
 @click.option(
     "-p", "--param", "params", metavar="NAME=VALUE", multiple=True, help="Close only the work with this value."
@@ -54,10 +53,13 @@ def close(
     \b
     Exit codes: 0 closed · 2 wrong usage, or in progress · 3 it has no open work · 4 not allowed · 5 no server
     """
+    from common.features.stage5.jobs.period_spellings import read_hour
+    from common.features.stage5.jobs.periods import type_of_label
     from dts_tools.cli.undone_days import report_followers
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.open_work.model import LONGEST_NOTE, has_values, in_progress_error, is_for_day
 
+    days = list(map(read_hour, days))
     if len(set(days)) > 1 and len(set(notes)) > 1:
         raise click.UsageError("several days share one --note. For different notes, close each day by itself.")
     note = notes[-1]
@@ -69,7 +71,7 @@ def close(
         matching = [work for work in listed if has_values(work["params"], params)]
         chosen = [work for work in matching if not days or any(is_for_day(work, day) for day in days)]
         other_days = [day for day in dict.fromkeys(days) if not any(is_for_day(work, day) for work in matching)]
-        mistyped = [day for day in other_days if not (is_job and _is_date(day))]
+        mistyped = [day for day in other_days if not (is_job and type_of_label(day))]
         if mistyped or not (chosen or other_days):
             raise NotFound(_no_work(name, [*mistyped, *params]))
         if not as_json:
@@ -92,13 +94,6 @@ def close(
 def _no_work(name: str, wanted: Sequence[str]) -> str:
     text = " ".join(wanted).strip()
     return f"{name} has no open work for {text!r}, so nothing was closed. `dts status` lists what is open"
-
-
-def _is_date(text: str) -> bool:
-    try:
-        return str(date.fromisoformat(text)) == text
-    except ValueError:
-        return False
 
 
 def _close_listed(
