@@ -42,17 +42,21 @@ class Schedules:
         """Yield all schedules, sorted by id. Further pages are read when needed."""
         return read_all(self._http, PATH, PAGE)
 
-    def pause_schedule(self, schedule_id: str, until: Time | timedelta | None = "") -> Document:
-        """Start no runs until `resume_schedule`, until a time like 2027-01-07T06:00:00Z, or for a timedelta."""
+    def pause_schedule(self, schedule_id: str, until: Time | timedelta | None = "", reason: str = "") -> Document:
+        """Start no runs until `resume_schedule`, until a time like 2027-01-07T06:00:00Z, or for a timedelta.
+
+        A server lists the pause with its `reason`.
+        """
         if isinstance(until, timedelta):
             until = datetime.fromtimestamp(self._http.clock.time(), UTC) + until
         end = "" if until is None else time_text(until, "until")
-        answer = self._http.ask("POST", f"{item_path(PATH, schedule_id)}/pause", {"until": end} if end else {})
+        body = {name: value for name, value in (("until", end), ("reason", reason)) if value}
+        answer = self._http.ask("POST", f"{item_path(PATH, schedule_id)}/pause", body)
         warn(*(text for text in answer.get("warnings", ()) if text.startswith("until: ")))
         return answer
 
     def resume_schedule(self, schedule_id: str) -> Document:
-        """Start runs again, from now on."""
+        """Start runs again, from now on. `leftOutWork` in the answer names the days that its pauses have left out."""
         return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/resume")
 
     def run_schedule(self, schedule_id: str) -> str:

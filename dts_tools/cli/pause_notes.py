@@ -1,4 +1,4 @@
-"""What commands on schedules show of the pauses of jobs, which stage 5 has."""
+"""What commands on schedules show of the pauses that stage 5 has."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -11,6 +11,10 @@ from dts_tools.output.console import print_note
 
 Schedules = Sequence[Mapping[str, Any]]
 
+OFFER_LEFT_OUT = Hook[Callable[[TaskConnection, Sequence[str]], None]](
+    "stage5_ops.automation.jobs.cli.left_out:offer_left_out"
+)
+"""Shows the plan for the `leftOutWork` of a resumed schedule, and asks whether to run it."""
 _MARK_PAUSED = Hook[Callable[[Schedules, Sequence[Any]], Schedules]](
     "stage5_ops.automation.pause_records.terminal:mark_paused"
 )

@@ -68,6 +68,7 @@ class Pause(ApiModel):
     """How long to pause. Without `until`, the schedule stays paused until it is resumed."""
 
     until: Instant | None = None
+    reason: str = Field("", description="stage 5 lists it with the pause")
 
 
 class Backfill(ApiModel):
@@ -149,6 +150,9 @@ class ScheduleShown(ScheduleDocument):
     runs: list[ScheduleRun]
     effective: EffectiveValues | None = None
     takenOver: bool = False  # noqa: N815  the name in JSON
+    leftOutWork: list[str] = Field(  # noqa: N815  the name in JSON
+        default_factory=list, description="after a resume: what its pauses have left out, for `choose` of a repair"
+    )
     skippedDays: list[SkippedDays] = Field(default_factory=list)  # noqa: N815  the name in JSON
     warnings: list[str] = Field(default_factory=list)
 

@@ -26,6 +26,7 @@ from stage5_ops.agents.unreachable.store import unreachable_agents
 from stage5_ops.automation.admission import Admission
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
+from stage5_ops.automation.jobs.cli.left_out import offer_left_out
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
@@ -34,6 +35,7 @@ from stage5_ops.automation.open_work.starts import with_scheduled_piece
 from stage5_ops.automation.pause_records.terminal import mark_paused
 from stage5_ops.automation.pause_records.texts import lost_pause_warnings
 from stage5_ops.automation.pauses.decision import decide_with_pauses
+from stage5_ops.automation.pauses.schedules import SchedulePauses
 from stage5_ops.automation.pauses.warnings import schedule_warnings
 from stage5_ops.automation.reruns.backfills import backfill_warnings, check_run_now
 from stage5_ops.automation.reruns.operations import StoreRetries
@@ -76,6 +78,8 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(schedules.BACKFILL_WARNINGS, backfill_warnings),
         _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
         _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),
+        _loaded(schedules.PAUSES, SchedulePauses),
+        _loaded(pause_notes.OFFER_LEFT_OUT, offer_left_out),
         _loaded(pause_notes._MARK_PAUSED, mark_paused),
         _loaded(pause_notes._LOST_PAUSES, lost_pause_warnings),
         _loaded(stage5.RETRY_TASKS, retry_tasks),

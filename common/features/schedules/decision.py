@@ -24,7 +24,7 @@ class ScheduleState:
     next: int | None
     waiting: Sequence[PendingRun] = ()
     pauses: Sequence[tuple[float, float]] = field(default=(), kw_only=True)
-    """The start and end of each pause of its job, in stage 5."""
+    """The start and end of each pause that covers it, in stage 5."""
 
     def is_paused(self, time: int) -> bool:
         """Return whether a time falls into one of `pauses`."""

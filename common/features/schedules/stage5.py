@@ -1,4 +1,4 @@
-"""What schedules ask of stage 5: jobs and calendars. A learner can skip it."""
+"""What schedules ask of stage 5: jobs, calendars and pauses. A learner can skip it."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
@@ -6,6 +6,7 @@ from typing import Any, Literal, Protocol
 
 from redis import Redis
 
+from common.domain.status import Answer
 from common.domain.task import Submission, TaskSpec
 from common.features.admission.mistake import Mistake
 from common.features.schedules.decision import Decision, ScheduleState
@@ -42,6 +43,19 @@ class Jobs(Protocol):
         """Return the task or workflow of one run. `trust` is that of the schedule. Raises InvalidSchedule."""
 
 
+class Pauses(Protocol):
+    """Pauses with an author and a reason, which take the place of the field `paused`. All methods raise Unavailable."""
+
+    def pause(self, schedule: StoredSchedule, by: str, until: str | None, reason: str) -> Answer:
+        """Returns OK, or SAME if the schedule has this pause already. Raises InvalidSchedule."""
+
+    def resume(self, schedule: StoredSchedule, by: str) -> Answer:
+        """Returns OK, or SAME if the schedule has no such pause. Raises InvalidSchedule if it has several."""
+
+    def left_out_work(self, schedule: StoredSchedule) -> list[str]:
+        """Return the work that the schedule's pauses have left out, as choices for the plan of a repair."""
+
+
 class CalendarOperations(Protocol):
     """The operation of stage 5 that a preview calls on a service."""
 
@@ -50,6 +64,7 @@ class CalendarOperations(Protocol):
 
 
 JOBS = Hook[Callable[[TaskStore], Jobs]]("stage5_ops.automation.jobs.resolver:Resolver")
+PAUSES = Hook[Callable[[TaskStore], Pauses]]("stage5_ops.automation.pauses.schedules:SchedulePauses")
 WITH_PIECE = Hook[Callable[[TaskStore, Schedule, str, PendingRun, Any], Any]](
     "stage5_ops.automation.open_work.starts:with_scheduled_piece"
 )

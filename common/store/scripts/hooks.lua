@@ -90,7 +90,7 @@ Hooks.fields.pauses_deadline = 'unapproved' -- `startWithin` does not count whil
 ---- read: what else is there to know about it?
 
 -- Returns what else the leader needs to build its runs: the calendar's revision, '1' if it is trusted, who wrote it,
--- and the periods in which its job is paused.
+-- and the periods in which it or its job is paused.
 function Hooks.read.schedule(schedule)
   local trusted = schedule.trusted and schedule.trusted == schedule.digest
   local paused = Used.has_pauses() and PausedTimes.periods_text(schedule) or ''

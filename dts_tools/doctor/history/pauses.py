@@ -1,4 +1,4 @@
-"""Checks that only people and workflows start a paused job: I53.
+"""Checks that only people and workflows start a paused job, and that a paused schedule starts nothing: I53.
 
 It sees the last pauses of each job, the history of each schedule, and the runs that are still in Redis.
 """
@@ -51,12 +51,13 @@ def _decode_period(period: Mapping[str, Any]) -> _Period:
 def _scheduled_runs(store: TaskStore, periods: Mapping[str, Sequence[_Period]]) -> Iterator[Violation]:
     for stored in filter(None, store.schedules(store.schedule_ids())):
         job_id = json_object(stored.spec_json).get("job") or stored.schedule_id
-        for entry in store.schedule_history(stored.schedule_id) if job_id in periods else ():
+        covering = [*periods.get(job_id, ()), *periods.get(f"schedule:{stored.schedule_id}", ())]
+        for entry in store.schedule_history(stored.schedule_id) if covering else ():
             is_own_time = entry.get("outcome") == "fired" and not (entry.get("manual") or entry.get("backfill"))
             # Before its last change, the schedule may have had another job.
             if not is_own_time or entry["at"] < stored.updated_at:
                 continue
-            for period in periods[job_id]:
+            for period in covering:
                 if period.contains(entry["at"]) or period.contains(entry["time"]):
                     seen = f"its schedule started it in spite of the pause {period.pause_id}"
                     yield Violation(I53, entry.get("taskId") or entry["workflowId"], seen)

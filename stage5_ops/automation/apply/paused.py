@@ -23,7 +23,9 @@ def explain_pauses(
     for pause in pauses:
         jobs = set(pause["jobs"]).difference(leaving)
         covered = {
-            key: found for key, found in wanted.items() if found.name in plan.effective and _owner(found) in jobs
+            key: found
+            for key, found in wanted.items()
+            if found.name in plan.effective and (_owner(found) in jobs or found.id in pause["schedules"])
         }
         for definition in covered.values():
             values = plan.effective[definition.name]

@@ -54,7 +54,7 @@ def _read(visit: PageRequest, ticked: list[str]) -> list[Stored]:
 def _paused(visit: PageRequest, found: list[Stored]) -> set[str]:
     """Return the jobs with a pause that is not a part of their definition."""
     pauses = StorePauses.on(visit.context.service).pauses()["pauses"]
-    jobs = {job_id for pause in pauses for job_id in pause["jobs"]}
+    jobs = {job_id for pause in pauses for job_id in (*pause["jobs"], *pause["schedules"])}
     for stored in found:
         paused = stored.get("paused")
         written = stored["definition"].get("schedule", {}).get("paused")

@@ -38,7 +38,7 @@ def why_id_is_taken(store: TaskStore, job_id: str, job: Job) -> str:
 def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> list[str]:
     """Return the arguments with which a job's script stores its schedule; none if it has no schedule.
 
-    A pause by hand stays, unless the job's own `paused` changes. Raises InvalidJob if its calendar is missing.
+    The stored `paused` stays, unless the job's own `paused` changes. Raises InvalidJob if its calendar is missing.
     """
     schedule = own_schedule(job_id, new)
     if schedule is None:
@@ -58,11 +58,11 @@ def schedule_args(store: TaskStore, job_id: str, old: Job | None, new: Job) -> l
     return store.schedule_args(job_id, schedule, decision, stored.due.revision if stored else "0")
 
 
-def timetable(zone: str, stored: StoredSchedule) -> Timetable:
-    """Return the state of a schedule, given its time zone and its `next`, `paused`, `trouble` and `trouble_id`."""
+def timetable(zone: str, stored: StoredSchedule, now: float) -> Timetable:
+    """Return the state of a schedule, given its time zone and its `next`, PAUSE_FIELDS, `trouble` and `trouble_id`."""
     trouble = with_phrases(stored.trouble, decode_phrases(stored.trouble_id))
-    found: Timetable = {"next": None, "paused": stored.paused, "trouble": trouble or None}
-    if stored.next:
+    found: Timetable = {"next": None, "paused": stored.pause_at(now), "trouble": trouble or None}
+    if stored.next and parse_time(stored.next) >= stored.paused_until:
         time = parse_time(stored.next)
         local = datetime.fromtimestamp(time, load_zone(zone).info).isoformat()
         found["next"] = {"utc": format_time(time), "local": local}

@@ -26,7 +26,7 @@ from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, 
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.jobs import JobHash, read_followers, read_jobs
-from stage5_ops.base.store.schedules import read_schedules
+from stage5_ops.base.store.schedules import PAUSE_FIELDS, read_schedules
 
 KEPT_REVISIONS = 50
 TRIES = 5
@@ -151,9 +151,11 @@ class JobStore:
     def timetables(self, jobs: Sequence[StoredJob]) -> list[Timetable]:
         """Return the state of each job's own schedule."""
         zones = {job.job_id: zone for job in jobs if (zone := job.timezone)}
-        fields = StoredSchedule.next, StoredSchedule.paused, StoredSchedule.trouble, StoredSchedule.trouble_id
-        schedules = zip(zones, read_schedules(self._store, zones, *fields), strict=True)
-        found = {job_id: timetable(zones[job_id], stored) for job_id, stored in schedules}
+        fields = StoredSchedule.next, *PAUSE_FIELDS, StoredSchedule.trouble, StoredSchedule.trouble_id
+        schedules = dict(zip(zones, read_schedules(self._store, zones, *fields), strict=True))
+        # Most lists have no paused schedule, and need not ask for the time.
+        now = self._store.now() if any(stored.paused_until for stored in schedules.values()) else 0.0
+        found = {job_id: timetable(zones[job_id], stored, now) for job_id, stored in schedules.items()}
         return [found.get(job.job_id, UNSCHEDULED) for job in jobs]
 
     def put(self, job_id: str, job: Job, writer: Writer, source: str | None = None) -> tuple[Answer, bool]:

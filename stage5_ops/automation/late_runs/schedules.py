@@ -121,7 +121,7 @@ class ScheduleChecks:
         schedule_id, state = stored.due.schedule_id, stored.due.state
         have_runs = self._late.have_runs(PendingRun(time).run_of(schedule_id) for time in times)
         absent = [time for time, exists in zip(times, have_runs, strict=True) if not exists]
-        paused = PauseStore(self._store).stopped_times(stored.schedule.job or schedule_id, absent)
+        paused = PauseStore(self._store).stopped_times(stored.schedule.job or schedule_id, schedule_id, absent)
         absent = [time for time in absent if time not in paused]
         history = self._store.schedule_history(schedule_id) if absent else []
         given_up, fired, trouble = list(_given_up(history)), sorted(_fired(history)), stored.trouble
@@ -132,7 +132,7 @@ class ScheduleChecks:
                 yield _Missing(time, cause, trouble or REASONS[cause])
                 continue
             outcome = next((reason for first, last, reason in given_up if first <= time <= last), None)
-            if outcome and id_of(outcome.get("reason", "")) == "run.paused":
+            if outcome and id_of(outcome.get("reason", "")) in ("run.paused", "run.paused-alone"):
                 continue
             if not outcome and str(time) == stored.late_next and time not in dict(fired):
                 outcome = CHANGED

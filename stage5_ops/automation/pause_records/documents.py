@@ -16,6 +16,8 @@ class Pause(TypedDict):
     pauseId: str
     state: Literal["active", "planned"]
     jobs: list[str]
+    schedules: list[str]
+    """The schedule that it pauses alone, if any. Then `jobs` is empty, and `reason` may be."""
     reason: str
     createdBy: str
     createdAt: str
@@ -28,7 +30,7 @@ class PauseList(TypedDict):
 
     pauses: list[Pause]
     pausedSchedules: list[str]
-    """The schedules whose own field `paused` holds now, sorted. With `job`, only the schedule with that id."""
+    """The schedules that are paused alone or by their definition, sorted. With `job`, only the one with that id."""
 
 
 class NewPause(Pause):
@@ -48,5 +50,7 @@ class Resumed(TypedDict):
     """Those of `resumed` that now have open work which a pause has left out."""
     openWork: NotRequired[list[str]]
     """Those of `resumed` that have any work that is not done, also from before the pause."""
+    leftOutWork: NotRequired[list[str]]
+    """For the pause of a schedule: the work that it has left out, which a repair takes only as its `choose`."""
     warnings: list[str]
     """What stays paused, and why."""

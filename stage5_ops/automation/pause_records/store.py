@@ -16,7 +16,8 @@ from common.text.timestamps import from_ms, to_ms
 from common.transports.redis.client import redis_errors
 from stage5_ops.automation.pause_records.documents import Pause
 from stage5_ops.automation.pause_records.texts import no_such_job
-from stage5_ops.base.store.schedules import has_own_pause, read_schedules
+from stage5_ops.base.store.pauses import SCHEDULE_PREFIX, schedule_member
+from stage5_ops.base.store.schedules import PAUSE_FIELDS, has_own_pause, read_schedules
 
 MOST_PAUSES = 20
 """How many active and planned pauses a job can have."""
@@ -31,13 +32,16 @@ class PauseStore:
         self._scripts = Scripts(store.redis, store.keys, f"{__package__}.scripts")
 
     def pauses(self, job_id: str = "") -> list[Pause]:
-        """Return the active and planned pauses of all jobs or of one, sorted by start."""
+        """Return the active and planned pauses of all, or of the job and the schedule with an id, sorted by start."""
         names = Names(self._store, self._scope)
         found = []
-        for record, active, jobs in self._scripts.call("list_pauses", "", [], [job_id]):
-            visible = names.among(jobs)
+        for record, active, members in self._scripts.call("list_pauses", "", [], [job_id]):
+            pause = _document(record, members, active=bool(active))
+            pause["jobs"] = names.among(pause["jobs"])
+            pause["schedules"] = names.among(pause["schedules"])
+            visible = [*pause["jobs"], *pause["schedules"]]
             if visible and job_id in ("", *visible):
-                found.append(_document(record, visible, active=bool(active)))
+                found.append(pause)
         return sorted(found, key=lambda pause: (pause["startsAt"], pause["pauseId"]))
 
     def paused_jobs(self) -> dict[str, Pause]:
@@ -48,7 +52,7 @@ class PauseStore:
         """Return the schedules that have a pause of their own now, sorted. With an id, it checks only that one."""
         names = Names(self._store, self._scope)
         ids = names.among([schedule_id]) if schedule_id else names.listed(self._store.keys.schedules, "zset")
-        schedules = read_schedules(self._store, ids, StoredSchedule.schedule_id, StoredSchedule.paused, strict=False)
+        schedules = read_schedules(self._store, ids, StoredSchedule.schedule_id, *PAUSE_FIELDS, strict=False)
         now = self._store.now()
         return sorted(schedule.schedule_id for schedule in schedules if has_own_pause(schedule, now))
 
@@ -58,14 +62,16 @@ class PauseStore:
         with redis_errors():
             if not self._store.redis.exists(f"{self._store.keys.namespace}pauses:all"):
                 return None
-        return next(reversed(_active_by_end(self.pauses(job_id))), None)
+        of_job = [pause for pause in self.pauses(job_id) if pause["jobs"]]
+        return next(reversed(_active_by_end(of_job)), None)
 
-    def stopped_times(self, job_id: str, times: Sequence[int]) -> set[int]:
+    def stopped_times(self, job_id: str, schedule_id: str, times: Sequence[int]) -> set[int]:
         """Return those scheduled times whose runs a pause would leave out now."""
-        return set(self._scripts.call("stopped_times", "", [], [job_id, json.dumps(times)])) if times else set()
+        args = [job_id, schedule_id, json.dumps(times)]
+        return set(self._scripts.call("stopped_times", "", [], args)) if times else set()
 
     def put(self, jobs: Sequence[str], reason: str, by: str, starts_at: str | None, ends_at: str | None) -> Pause:
-        """Store a new pause. Raises InvalidJob."""
+        """Store a new pause. One of `jobs` can be a `schedule_member`. Raises InvalidJob."""
         times = [str(to_ms(time)) if time else "" for time in (starts_at, ends_at)]
         args = [secrets.token_hex(5), reason, json.dumps(jobs), *times, str(MOST_PAUSES)]
         answer, text = self._scripts.call("put_pause", by, [], args)
@@ -85,18 +91,24 @@ def owner_of(schedule: StoredSchedule) -> str:
     return json_object(schedule.spec_json).get("job") or schedule.schedule_id
 
 
+def members_of(pause: Pause) -> list[str]:
+    """Return the names under which a pause has its jobs and schedules."""
+    return [*pause["jobs"], *map(schedule_member, pause["schedules"])]
+
+
 def _active_by_end(pauses: Sequence[Pause]) -> list[Pause]:
     active = [pause for pause in pauses if pause["state"] == "active"]
     return sorted(active, key=lambda pause: (pause["endsAt"] is None, pause["endsAt"] or ""))
 
 
-def _document(text: str, jobs: Sequence[str], *, active: bool) -> Pause:
+def _document(text: str, members: Sequence[str], *, active: bool) -> Pause:
     record = json.loads(text)
     period = record["period"]
     return Pause(
         pauseId=period["id"],
         state="active" if active else "planned",
-        jobs=sorted(jobs),
+        jobs=sorted(name for name in members if not name.startswith(SCHEDULE_PREFIX)),
+        schedules=sorted(name.removeprefix(SCHEDULE_PREFIX) for name in members if name.startswith(SCHEDULE_PREFIX)),
         reason=record["reason"],
         createdBy=record["by"],
         createdAt=record["at"],

@@ -42,7 +42,8 @@ def mark_paused(schedules: Sequence[Mapping[str, Any]], pauses: Sequence[Pause])
     for schedule in schedules:
         own = by_job.get(schedule.get("job") or schedule["scheduleId"], [])
         times = [time for time in schedule["next"] if not hides_time(own, time["utc"])]
-        texts = [f"{state_text(pause)} (pause {pause['pauseId']})" for pause in own]
+        alone = [pause for pause in pauses if schedule["scheduleId"] in pause.get("schedules", ())]
+        texts = [f"{state_text(pause)} (pause {pause['pauseId']})" for pause in (*own, *alone)]
         marked.append({**schedule, "next": times, "pauses": texts})
     return marked
 
@@ -57,17 +58,18 @@ def state_text(pause: Pause) -> str:
 def note_pauses(pauses: Sequence[Pause]) -> None:
     """Print each pause with its jobs, and the command that ends it."""
     for pause in pauses:
-        count = f"{len(pause['jobs']):,}"
+        count = "1 schedule" if pause.get("schedules") else f"{len(pause['jobs']):,}"
         if pause["state"] == "planned":
             print_note(f"Planned from {short_time(pause['startsAt'])}: {count} {describe(pause)}")
         else:
             print_note(Cell(f"{count} {describe(pause)}", "yellow"))
-        print_note(f"  dts job resume --pause {pause['pauseId']}  # {some_names(pause['jobs'])}")
+        print_note(f"  dts job resume --pause {pause['pauseId']}  # {some_names(pause['jobs'] or pause['schedules'])}")
 
 
-def note_paused_schedules(schedule_ids: Sequence[str]) -> None:
-    """Count the schedules that have a pause of their own, and print the command that ends it."""
-    if schedule_ids:
+def note_paused_schedules(listed: PauseList) -> None:
+    """Count the schedules that only their definition pauses, and print the command that ends that."""
+    in_pauses = {schedule_id for pause in listed["pauses"] for schedule_id in pause.get("schedules", ())}
+    if schedule_ids := [schedule_id for schedule_id in listed["pausedSchedules"] if schedule_id not in in_pauses]:
         subject = f"{len(schedule_ids):,} schedules are" if schedule_ids[1:] else "1 schedule is"
         print_note(
             Cell(f"{subject} paused: {some_names(schedule_ids)}. `dts schedule resume ID` resumes one.", "yellow")

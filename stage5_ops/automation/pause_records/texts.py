@@ -14,9 +14,10 @@ MOST_NAMED = 5
 def describe(pause: Pause) -> str:
     """Return a text like `paused by ops until 2027-01-07T06:00:00Z: database upgrade`."""
     who = author_of(pause)
+    reason = pause["reason"] or phrase("pauses.no-reason", "no reason given")
     if pause["endsAt"]:
-        return phrase("pauses.by-until", "paused by {} until {}: {}", who, short_time(pause["endsAt"]), pause["reason"])
-    return phrase("pauses.by", "paused by {}: {}", who, pause["reason"])
+        return phrase("pauses.by-until", "paused by {} until {}: {}", who, short_time(pause["endsAt"]), reason)
+    return phrase("pauses.by", "paused by {}: {}", who, reason)
 
 
 def pause_covers(pause: Pause, time: str) -> bool:

@@ -1,1 +1,1 @@
-"""Pauses of jobs: who has stopped which jobs, why, and until when (docs/pause.md)."""
+"""Pauses of jobs and schedules: who has stopped which, why, and until when (docs/pause.md)."""

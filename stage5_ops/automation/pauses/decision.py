@@ -1,4 +1,4 @@
-"""Decides about the times of a schedule whose job has or had pauses."""
+"""Decides about the times of a schedule that pauses cover, or have covered."""
 
 from dataclasses import replace
 from itertools import islice, takewhile

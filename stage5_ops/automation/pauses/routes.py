@@ -18,7 +18,7 @@ class PauseListing(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
-    job: str = Field("", pattern=r"^[A-Za-z0-9_.-]{0,200}$", description="only those with this job")
+    job: str = Field("", pattern=r"^[A-Za-z0-9_.-]{0,200}$", description="only those with this job or schedule")
 
 
 class JobsToPause(ApiModel):
@@ -54,7 +54,7 @@ class NewPause(Pause):
 
 @fields_from(documents.PauseList)
 class PauseList(ApiModel):
-    """The pauses that have not ended, and the ids of the schedules whose own field `paused` holds now."""
+    """The pauses that have not ended, and the ids of the schedules that are paused alone or by their definition."""
 
     pauses: list[Pause]
 

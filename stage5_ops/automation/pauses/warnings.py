@@ -14,12 +14,19 @@ from stage5_ops.automation.pause_records.store import PauseStore, owner_of
 from stage5_ops.automation.pause_records.texts import describe, runs_anyway, short_time, some_names
 from stage5_ops.automation.pauses.dependents import Dependents, reached, schedules_of
 from stage5_ops.base.store.jobs import leaders_in
-from stage5_ops.base.store.schedules import is_paused
+from stage5_ops.base.store.schedules import has_own_pause
 from stage5_ops.history.runs.reader import RunReader
 
 
 def pause_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
     """Yield the warnings about a new pause."""
+    for schedule in filter(None, store.schedules(pause["schedules"])):
+        yield from schedule_warnings(store, schedule, "pause")
+    if pause["jobs"]:
+        yield from _job_warnings(store, pause)
+
+
+def _job_warnings(store: TaskStore, pause: Pause) -> Iterator[str]:
     jobs = pause["jobs"]
     dependents = Dependents(store, jobs)
     for workflow, steps in dependents.workflows().items():
@@ -72,7 +79,8 @@ def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> 
     """Return the warnings for somebody who has asked to `pause`, `resume` or `run` a schedule."""
     owner = owner_of(schedule)
     if verb == "resume":
-        return list(_remaining_pauses(store, [owner]))
+        now_stored = [found for found in store.schedules([schedule.schedule_id]) if found]
+        return [*_remaining_pauses(store, [owner]), *_paused_schedules(store, now_stored)]
     if verb == "run":
         return start_warnings(store, owner)
     if not json_object(schedule.spec_json).get("job"):
@@ -88,7 +96,7 @@ def _ways_to_start(store: TaskStore, job_id: str) -> Iterator[tuple[str, str]]:
     """Yield what starts a job by itself, each with the job whose pause would stop it."""
     now = store.now()
     for schedule in schedules_of(store, [job_id]):
-        if not is_paused(schedule.paused, now):
+        if not has_own_pause(schedule, now):
             yield phrase("pauses.way-schedule", "the schedule {}", schedule.schedule_id), job_id
     dependents = Dependents(store, [job_id])
     job = dependents.definitions.get(job_id, {})
@@ -123,7 +131,7 @@ def _remaining_pauses(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
 
 def _paused_schedules(store: TaskStore, schedules: Sequence[StoredSchedule]) -> Iterator[str]:
     now = store.now()
-    if names := [schedule.schedule_id for schedule in schedules if is_paused(schedule.paused, now)]:
+    if names := [schedule.schedule_id for schedule in schedules if has_own_pause(schedule, now)]:
         english = "{}: the schedule has a pause of its own, which stays as it is. `dts schedule resume ID` ends it"
         yield phrase("pauses.own", english, some_names(names))
 

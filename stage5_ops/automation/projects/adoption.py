@@ -33,6 +33,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.references.listing import references_of
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import agent_labels
+from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.automation.projects.contents import names_with_prefix, some_of
 from stage5_ops.automation.projects.run_store import MOST_CHECKED, runs_using
 from stage5_ops.automation.projects.store import ProjectStore
@@ -171,8 +172,9 @@ class Adoption:
     def _schedules_by_lack(self) -> dict[tuple[str, str], list[str]]:
         """Return the active schedules without a machine, by their project and the machine that they would lack."""
         found: dict[tuple[str, str], list[str]] = {}
+        paused = PauseStore(self._store).paused_schedules()
         for name, schedule in self._schedules.items():
-            if not schedule.paused and (lacking := self._lacking_machine(name, schedule)):
+            if name not in paused and (lacking := self._lacking_machine(name, schedule)):
                 found.setdefault((self._projects_of(name)[1], lacking), []).append(name)
         return found
 

@@ -30,6 +30,7 @@ from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
 from stage5_ops.base.runs import RunRef
+from stage5_ops.base.store.schedules import has_own_pause
 
 MOST_ITEMS = 1000
 _REASONS_IN_LIST = {
@@ -288,7 +289,7 @@ class Planner:
         for follower in sorted(self._paused.keys() & item.followers):
             yield phrase("pauses.follower", "Its follower {} is paused, and will be left out.", follower)
         schedule = self._schedule(item.schedule)
-        if schedule and schedule.paused:
+        if schedule and has_own_pause(schedule, self._store.now()):
             yield phrase("repairs.paused", "It runs although the schedule {} is paused.", item.schedule)
         if schedule and not (item.revision or item.never_ran) and schedule.updated_at > item.failed_at:
             yield phrase("repairs.old-schedule", "Its schedule was changed since, but a retry runs the old command.")

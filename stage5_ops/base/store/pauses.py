@@ -5,9 +5,17 @@ import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import Timing
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
+
+SCHEDULE_PREFIX = "schedule:"
+
+
+def schedule_member(schedule_id: str) -> str:
+    """Return the name under which a pause has one schedule alone. A job with the same id is another member."""
+    return SCHEDULE_PREFIX + schedule_id
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +27,10 @@ class PausedTimes:
     def end_of(self, time: float) -> float | None:
         """Return the end of a pause that covers this time, which may be infinite; None without such a pause."""
         return next((end for start, end in self.periods if start <= time < end), None)
+
+    def with_own_pause(self, schedule: StoredSchedule) -> PausedTimes:
+        """Return these periods of a job with the pause of one of its schedules. It holds only for future times."""
+        return PausedTimes([*self.periods, (0, schedule.paused_until)])
 
     def first_free(self, timing: Timing, time: int | None) -> int | None:
         """Return this time of a schedule, or the first later one that no pause covers."""

@@ -12,6 +12,9 @@ from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import Field
 from stage5_ops.base.store.field_reads import read_fields
 
+PAUSE_FIELDS = (StoredSchedule.paused, StoredSchedule.paused_until)
+"""The fields that `has_own_pause` and `StoredSchedule.pause_at` read."""
+
 
 def schedule_ids(store: TaskStore) -> list[str]:
     """Return the ids of all schedules, sorted. Raises Unavailable."""
@@ -41,7 +44,7 @@ def is_paused(paused: bool | str | None, now: float) -> bool:
 
 
 def has_own_pause(schedule: StoredSchedule, now: float) -> bool:
-    """Return whether its field `paused` holds now. A damaged schedule must not break a list."""
+    """Return whether the schedule itself is paused now. A damaged schedule must not break a list."""
     with suppress(ValueError):
-        return is_paused(schedule.paused, now)
+        return is_paused(schedule.pause_at(now), now)
     return False

@@ -165,7 +165,9 @@ class DayReader:
             # A schedule that can't be read is listed as failing.
             with suppress(InvalidSchedule):
                 # A runner may see the next time of its job, but not its schedule.
-                times.update(islice(self._times(stored, paused), None if self._patterns is None else 1))
+                times.update(
+                    islice(self._times(stored, paused.with_own_pause(stored)), None if self._patterns is None else 1)
+                )
         return Row(kind=owner.kind, id=owner.id, bars=bars, next=sorted(times), agents=named, failedOn=failed_on)
 
     def _places(self, owner: Owner) -> list[str]:

@@ -41,7 +41,7 @@ class Planned(TypedDict):
 def read_planned(store: TaskStore, owners: Mapping[Owner, Sequence[str]], now: int, *, only_next: bool) -> Planned:
     """Return the times of the owners' schedules. A runner may see `only_next`, because more reveal the schedule."""
     owner_of = {schedule_id: owner for owner, schedule_ids in owners.items() for schedule_id in schedule_ids}
-    fields = StoredSchedule.schedule_id, StoredSchedule.next, StoredSchedule.spec_json
+    fields = StoredSchedule.schedule_id, StoredSchedule.next, StoredSchedule.spec_json, StoredSchedule.paused_until
     found = read_schedules(store, list(owner_of), *fields, strict=False)
     end = format_time(now + DAY)
     due = [stored for stored in found if stored.next and stored.next < end]
@@ -50,7 +50,8 @@ def read_planned(store: TaskStore, owners: Mapping[Owner, Sequence[str]], now: i
     rows = []
     shown = due[:MOST_SCHEDULES]
     pauses = read_paused_times(store, [owner_of[stored.schedule_id].id for stored in shown])
-    for stored, paused in zip(shown, pauses, strict=True):
+    for stored, of_owner in zip(shown, pauses, strict=True):
+        paused = of_owner.with_own_pause(stored)
         owner = owner_of[stored.schedule_id]
         # A schedule that can't be read is listed as failing.
         with suppress(InvalidSchedule, ValueError):

@@ -104,7 +104,7 @@ def status(ctx: click.Context, as_json: bool, redis_url: str | None, data: Path 
         print_table(COLUMNS, ([problem[name] or "-" for name in COLUMNS] for problem in problems))
     if not as_json:
         note_pauses(paused["pauses"])
-        note_paused_schedules(paused["pausedSchedules"])
+        note_paused_schedules(paused)
         _note_failing(failing or [], owed, now)
         note_open_work(open_work, {job["name"] for job in (failing or [])[:MOST_FAILING]}, paused_jobs)
         _note_older_agents(older_agents or [])

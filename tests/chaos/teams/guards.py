@@ -77,7 +77,7 @@ GUARDS = (
         "stage5/access/trust/test_trusted_tasks.py",
         (
             "trust: not by a pause",
-            "common/features/schedules/operations.py",
+            "common/features/schedules/pausing.py",
             "acting_as(admin=False)",
             "acting_as(admin=True)",
         ),

@@ -78,7 +78,8 @@ class RepairLoad(BackgroundLoad):
         """Returns whether any work was owed."""
         # A request without an answer may have made a second pause.
         for pause in self._ask("GET", "pauses")["pauses"]:
-            self._ask("POST", "pauses/resume", pauseId=pause["pauseId"])
+            if pause["jobs"]:
+                self._ask("POST", "pauses/resume", pauseId=pause["pauseId"])
         plan = self._ask("POST", "repairs/plan", jobs=[JOB])
         keys = [work["key"] for work in plan["runs"]]
         # Two people repair at once, and their selections overlap.

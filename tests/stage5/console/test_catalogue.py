@@ -61,7 +61,6 @@ MADE = (
     "save.",
     "pause.",
     "unpause.",
-    *("jobs.paused-", "jobs.resumed-"),
     "run.",
     "notifications.",
     "board.",

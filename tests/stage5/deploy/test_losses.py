@@ -126,6 +126,7 @@ class Company:
 
     def assert_nothing_is_lost(self) -> None:
         self.site.run(DESK, "dts schedule pause rollout && dts schedule pause minutely")
+        paused_at = time.time()
         runs = until(self._ended_runs, within=120, every=2)
         for run in runs:
             assert (run["counts"], unexpected_warnings(run)) == ({"SUCCESS": len(AGENTS)}, []), run
@@ -135,12 +136,14 @@ class Company:
         assert sum(run["job"]["jobId"] == "by-hand" for run in runs) == self._runs_by_hand
 
         schedule = self.ask("schedule show minutely")
-        first, last = (int(to_seconds(schedule[name])) // 60 for name in ("createdAt", "updatedAt"))
+        first = int(to_seconds(schedule["createdAt"])) // 60
+        last = int(paused_at) // 60
         due = [time.strftime("minutely.%Y%m%dT%H%M00Z", time.gmtime(60 * at)) for at in range(first + 1, last + 1)]
         fired = sorted(run["workflowId"] for run in runs if run["job"]["jobId"] == "minutely")
         # The pause may have come just before the last run.
         assert fired in (due, due[:-1])
-        assert (schedule["fired"], schedule["skipped"], schedule["missed"]) == (len(fired), 0, 0)
+        assert (schedule["fired"], schedule["missed"]) == (len(fired), 0)
+        assert {run["reason"] for run in schedule["runs"] if run["outcome"] != "fired"} <= {"the schedule was paused"}
 
         assert self.site.run(DESK, "dts logs first") == "hello\n"
         assert "good night" in self.site.run(DESK, 'dts logs -f "$(dts schedule run nightly)"')

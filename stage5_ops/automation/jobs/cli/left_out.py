@@ -1,4 +1,4 @@
-"""Offers the open work of jobs after `dts job resume`."""
+"""Offers the open work of jobs after `dts job resume` and `dts schedule resume`."""
 
 import sys
 from collections.abc import Sequence
@@ -8,15 +8,29 @@ import click
 from common.text.formatting import plural
 from dts_client.json_types import Document
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.open_retry import start_plan
+from dts_tools.cli.open_retry import print_plan, read_plan, start_plan
 from dts_tools.output.console import print_note
 from stage5_ops.automation.open_work.model import declinable_work
 from stage5_ops.automation.open_work.terminal import PATH as OPEN_WORK
 
 
-def offer_repair(connection: TaskConnection, plan: Document, jobs: Sequence[str]) -> None:
-    """At a terminal, ask whether to start the plan for these jobs, or to close what pauses have left out."""
+def offer_left_out(connection: TaskConnection, left_out_work: Sequence[str]) -> None:
+    """Show and offer the plan for the `leftOutWork` of a resumed schedule, with the other open work of its job."""
+    jobs = sorted({choice.partition("/")[0] for choice in left_out_work})
+    plan = read_plan(connection, jobs, left_out_work)
+    print_plan(plan, jobs)
+    offer_repair(connection, plan, jobs, left_out_work)
+
+
+def offer_repair(connection: TaskConnection, plan: Document, jobs: Sequence[str], chosen: Sequence[str] = ()) -> None:
+    """At a terminal, ask whether to start the plan for these jobs, or to close what pauses have left out.
+
+    `chosen` is the work in the plan that the pause of a schedule has left out.
+    """
     left_out = declinable_work(plan)
+    for work in plan["runs"]:
+        if f"{work['jobId']}/{work['workId']}" in chosen:
+            left_out.setdefault(work["jobId"], []).append(work["workId"])
     choices = [choice for choice, applies in (("run", plan["runs"]), ("close", left_out)) if applies]
     if not choices:
         return
@@ -34,7 +48,8 @@ def offer_repair(connection: TaskConnection, plan: Document, jobs: Sequence[str]
     else:
         print_note("Nothing was started, and the work stays open. `dts job close JOB --note TEXT` closes it.")
         order = " --one-at-a-time" if one_at_a_time else ""
-        print_note(f"To run it: dts retry --open {' '.join(jobs)}{order}")
+        also = " --also schedule-paused" if chosen else ""
+        print_note(f"To run it: dts retry --open {' '.join(jobs)}{order}{also}")
 
 
 def _ask(choices: Sequence[str]) -> str:

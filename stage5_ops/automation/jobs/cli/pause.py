@@ -78,7 +78,7 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str | None, as_jso
     from dts_client.resources import condition
     from dts_tools.cli.open_retry import print_plan, read_plan
     from stage5_ops.automation.jobs.cli.connection import open_jobs
-    from stage5_ops.automation.jobs.cli.left_out import offer_repair
+    from stage5_ops.automation.jobs.cli.left_out import offer_left_out, offer_repair
 
     body = {"jobs": jobs, **condition("pauseId", pause_id, "--pause")}
     if not (jobs or pause_id):
@@ -99,6 +99,8 @@ def resume(ctx: click.Context, jobs: Sequence[str], pause_id: str | None, as_jso
                 _note_warnings(answer["warnings"])
             if plan:
                 offer_repair(api.connection, plan, owing)
+            if choices := answer.get("leftOutWork"):
+                offer_left_out(api.connection, choices)
         if not answer["pause"]:
             missing = "such pause" if pause_id else "active pause of these jobs"
             raise NotFound(f"nothing was resumed: there is no {missing}. `dts status` lists the pauses")
@@ -109,7 +111,8 @@ def _note_resumed(answer: Resumed) -> None:
 
     if ended := answer["pause"]:
         done = "has ended" if ended["state"] == "active" else "is called off"
-        print_note(f"The pause {ended['reason']!r} {done} for {some_names(ended['jobs'])}.")
+        title = f"The pause {ended['reason']!r}" if ended["reason"] else "The pause"
+        print_note(f"{title} {done} for {some_names(ended['jobs'] or ended['schedules'])}.")
 
 
 def _note_warnings(warnings: Sequence[str]) -> None:

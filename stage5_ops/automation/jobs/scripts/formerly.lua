@@ -40,8 +40,12 @@ local function copy_pauses(old, id)
     end
   end
   if periods[1] then
-    redis.call('HSET', space .. 'pauses:periods', id, cjson.encode(periods))
+    Pauses.store_periods(id, periods)
   end
+end
+
+local function has_own_schedule(id)
+  return hmget(space .. 'schedule:' .. id, 'ownedByJob')
 end
 
 -- Called when a job gets a new revision.
@@ -52,6 +56,9 @@ local function on_put(id, spec)
   end
   if old then
     copy_pauses(old, id)
+    if has_own_schedule(old) and has_own_schedule(id) then
+      copy_pauses(Pauses.schedule_member(old), Pauses.schedule_member(id))
+    end
     Renames.begin(old, id)
     Shared.delete_job(old)
   end

@@ -71,6 +71,7 @@ local function release_schedule(schedule, id)
   if not owned then
     WorkChanges.note_schedule(id, (hmget(schedule, 'spec')))
     RunOrder.follow_schedule(id, (hmget(schedule, 'spec')))
+    Pauses.leave_all(Pauses.schedule_member(id))
   end
   Pauses.forget(id, 'job')
   return not owned

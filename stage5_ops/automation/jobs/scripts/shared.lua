@@ -33,6 +33,7 @@ local function drop_own_schedule(schedule, id)
   local owned, calendar = hmget(schedule.key, 'ownedByJob', 'calendar')
   if owned then
     JobSchedules.leave_calendar(calendar, id)
+    Pauses.leave_all(Pauses.schedule_member(id))
     redis.call('UNLINK', schedule.key, schedule.history)
     redis.call('ZREM', schedule.index, id)
   end

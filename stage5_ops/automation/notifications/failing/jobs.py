@@ -27,7 +27,7 @@ from stage5_ops.automation.open_work.settled import settled_runs
 from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.base.runs import Run
 from stage5_ops.base.store.jobs import JobHash, read_job, read_jobs
-from stage5_ops.base.store.schedules import is_paused
+from stage5_ops.base.store.schedules import has_own_pause
 from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
@@ -225,4 +225,4 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
 
 
 def _is_paused(schedule: StoredSchedule | None, now: float) -> bool:
-    return schedule is not None and is_paused(schedule.paused, now)
+    return schedule is not None and has_own_pause(schedule, now)

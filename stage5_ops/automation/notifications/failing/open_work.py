@@ -7,7 +7,7 @@ from stage5_ops.automation.notifications.failing.series import Series
 from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, is_certain
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.pause_records.store import PauseStore
-from stage5_ops.base.store.schedules import is_paused
+from stage5_ops.base.store.schedules import has_own_pause
 
 MOST_DAYS = 10
 """Of how much work of a job a message names the days."""
@@ -57,7 +57,7 @@ def series_with_work(store: TaskStore, row: JobWork, *, paused_too: bool) -> Ite
     oldest = {work["schedule"]: work for work in reversed(row["work"])}
     own, *schedules = store.schedules([row["jobId"], *oldest])
     for schedule, work in zip(schedules, oldest.values(), strict=True):
-        if not paused_too and schedule and is_paused(schedule.paused, store.now()):
+        if not paused_too and schedule and has_own_pause(schedule, store.now()):
             continue
         if schedule and Series.of_schedule(schedule).owner == row["jobId"]:
             yield Series.of_schedule(schedule), work

@@ -208,7 +208,8 @@ class Row:
     def _why_not_scheduled(self, day: date, times: Times) -> DayReason:
         timetable = times.schedule.timetable
         if coming := next(times.of_day(day, after=self._view.now), None):
-            paused = timetable.paused
+            stored = self._view.schedule(times.schedule.schedule_id)
+            paused = stored.pause_at(self._view.now) if stored else timetable.paused
             is_paused = paused if isinstance(paused, bool) else coming < parse_time(paused)
             return "schedule-paused" if is_paused else "later"
         first = next(times.of_day(day, after=self._created), None)

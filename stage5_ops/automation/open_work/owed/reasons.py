@@ -43,7 +43,7 @@ class Reasons:
         return {"piece": piece.document(), "reason": self._reason(piece, time, has_waited=has_waited)}
 
     def _reason(self, piece: Piece, time: int, *, has_waited: bool) -> str:
-        """The script replaces `missed` if a pause of the job has left the time out."""
+        """The script replaces `missed` if a pause has left the time out."""
         newest = self._newest.schedule(piece.schedule_id)
         if self._is_on_hold:
             return "unknown"

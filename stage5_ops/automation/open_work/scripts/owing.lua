@@ -52,9 +52,10 @@ local function leave_undone(record, piece, reason)
   record.plannedAt = piece.plannedAt or record.plannedAt
 end
 
--- Returns the pause of a job that stops work due at the timestamp `at`: its author and reason, if they are still known.
-local function pause_of(job, at)
-  local period = Pauses.stopping(Pauses.periods_of(job), Time.instant(at))
+-- Returns the pause of a job or schedule that stops work due at the timestamp `at`: its author and reason, if they are
+-- still known.
+local function pause_of(member, at)
+  local period = Pauses.stopping(Pauses.periods_of(member), Time.instant(at))
   local pause = decoded(period and hmget(space .. 'pauses:all', period.id))
   return period and { by = pause.by, reason = pause.reason }
 end
@@ -85,14 +86,16 @@ end
 local function owe(owed)
   local piece, reason = owed.piece, owed.reason
   local may_be_paused = reason == 'missed' or reason == 'paused'
-  local pause = may_be_paused and pause_of(piece.job, owed.pausedAt or piece.plannedAt)
+  local at = owed.pausedAt or piece.plannedAt
+  local own_pause = reason == 'missed' and piece.schedule and pause_of(Pauses.schedule_member(piece.schedule), at)
+  local pause = own_pause or may_be_paused and pause_of(piece.job, at)
   if owed.onlyIfPaused and not pause or owed.lacksValues and has_period(piece) then
     return
   end
   local record = Records.read_or_new(piece)
   local is_last_time = not (owed.isBackfill or owed.follower)
   if takes_reason(record, owed, pause) then
-    leave_undone(record, piece, pause and 'paused' or reason)
+    leave_undone(record, piece, own_pause and 'schedule-paused' or pause and 'paused' or reason)
     record.pause = pause and pause.reason and pause or nil
   elseif is_marked(record, piece) and (record.isOver or not is_last_time) then
     return

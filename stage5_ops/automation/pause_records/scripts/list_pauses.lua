@@ -1,8 +1,8 @@
 -- list_pauses: finds the pauses that have not ended. Writes nothing.
--- Returns per pause {its record, 1 if it is in force, its jobs}
+-- Returns per pause {its record, 1 if it is in force, its members}
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 
--- With '', the pauses of all jobs.
+-- The id of a job or schedule; with '', all pauses.
 local job = ARGV[3]
 
 local found = {}
@@ -10,7 +10,8 @@ for _, record in ipairs(redis.call('HVALS', space .. 'pauses:all')) do
   local period = decoded(record).period
   if period and not Pauses.has_ended(period) then
     local jobs = space .. 'pause:' .. period.id
-    if job == '' or redis.call('SISMEMBER', jobs, job) == 1 then
+    if job == '' or redis.call('SISMEMBER', jobs, job) == 1
+      or redis.call('SISMEMBER', jobs, Pauses.schedule_member(job)) == 1 then
       found[#found + 1] = { record, Pauses.in_force({ period }) and 1 or 0, redis.call('SMEMBERS', jobs) }
     end
   end

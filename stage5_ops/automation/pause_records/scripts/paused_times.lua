@@ -1,6 +1,9 @@
--- Finds the times of a schedule that a pause of its job leaves out. `schedule` and `time` are as in fire.lua.
+-- Finds the times of a schedule that a pause leaves out. `schedule` and `time` are as in fire.lua.
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Time = require 'lib.time'
+
+local JOB_WAS_PAUSED = ',"reason":"the job was paused","reasonId":["run.paused"]'
+local SCHEDULE_WAS_PAUSED = ',"reason":"the schedule was paused","reasonId":["run.paused-alone"]'
 
 -- Returns the `id` and `kind` under which a schedule is paused: those of its job, or else its own.
 local function owner_of(schedule)
@@ -12,7 +15,7 @@ local function owner_of(schedule)
 end
 
 local function periods_of(schedule)
-  schedule.periods = schedule.periods or Pauses.periods_of(owner_of(schedule).id)
+  schedule.periods = schedule.periods or Pauses.periods_of_schedule(owner_of(schedule).id, schedule.id)
   return schedule.periods
 end
 
@@ -41,18 +44,18 @@ local function join_last_entry(schedule, written, pause_id)
   return string.format('"time":"%s","until":"%s","count":%d,"pauseId":"%s"', last.time, written, count, pause_id)
 end
 
--- Each time that a pause leaves out passes here once. One that has waited has no `pause_id`.
-local function leave_out(schedule, time, pause_id)
+-- Each time that a pause leaves out passes here once. One that has waited gets an entry of its own.
+local function leave_out(schedule, time, period, has_waited)
   local written = as_written(time)
-  local members = pause_id and join_last_entry(schedule, written, pause_id) or '"time":"' .. written .. '"'
+  local members = has_waited and '"time":"' .. written .. '"' or join_last_entry(schedule, written, period.id)
   if string.match(time, 'Z$') then
     -- The metric of all schedules does not count it, because an alert watches that.
     redis.call('HINCRBY', schedule.key, 'skipped', 1)
   else
     members = members .. (string.match(time, '%*$') and ',"backfill":true' or ',"manual":true')
   end
-  redis.call('RPUSH', schedule.history, '{"at":"' .. Time.stamp .. '","outcome":"skipped",' .. members
-    .. ',"reason":"the job was paused","reasonId":["run.paused"]}')
+  local reason = period.alone and SCHEDULE_WAS_PAUSED or JOB_WAS_PAUSED
+  redis.call('RPUSH', schedule.history, '{"at":"' .. Time.stamp .. '","outcome":"skipped",' .. members .. reason .. '}')
 end
 
 -- Returns whether a time that is due goes on. What a person asks for during a pause does.
@@ -60,7 +63,7 @@ local function pass(schedule, time)
   local at = Time.instant((string.gsub(as_written(time), 'Z$', '.000Z')))
   local period = string.match(time, 'Z$') and Pauses.stopping(periods_of(schedule), at)
   if period then
-    leave_out(schedule, time, period.id)
+    leave_out(schedule, time, period)
   end
   return not period
 end
@@ -71,7 +74,7 @@ local function drop_waiting(schedule)
   if period and period.starts ~= tonumber(hmget(schedule.key, 'pausedSince') or '') then
     redis.call('HSET', schedule.key, 'pausedSince', string.format('%.0f', period.starts))
     for _, time in ipairs(schedule.waiting) do
-      leave_out(schedule, time)
+      leave_out(schedule, time, period, true)
     end
     schedule.waiting = {}
     schedule.replacing = ''

@@ -1,4 +1,5 @@
--- Finds the pauses of a job, or of a schedule without a job (stage5_ops/automation/pauses).
+-- Finds the pauses of a member (stage5_ops/automation/pauses). That is a job, a schedule without a job, or with the
+-- name `schedule:<id>`, one schedule alone.
 -- A period has the `id` of its pause, `starts`, and optionally `ends` (ms). It is kept after its end, because a scheduler
 -- that was away decides later about the times in it. `at_once` and `resumed` mark a start and an end that hold even if
 -- the clock goes back.
@@ -6,6 +7,28 @@ local Time = require 'lib.time'
 
 local function periods_of(job)
   return decoded(hmget(space .. 'pauses:periods', job))
+end
+
+local function schedule_member(id)
+  return 'schedule:' .. id
+end
+
+-- Returns the periods that stop a schedule of this job. Those of the schedule alone have `alone`.
+local function periods_of_schedule(job, id)
+  local periods = periods_of(job)
+  for _, period in ipairs(periods_of(schedule_member(id))) do
+    period.alone = true
+    periods[#periods + 1] = period
+  end
+  return periods
+end
+
+-- Returns whether a member exists. The name of a schedule alone is also its key.
+local function exists(member)
+  if string.find(member, '^schedule:') then
+    return redis.call('EXISTS', space .. member) == 1
+  end
+  return redis.call('EXISTS', space .. 'job:' .. member, space .. 'schedule:' .. member) > 0
 end
 
 local function covers(period, at)
@@ -48,6 +71,20 @@ local function refuses(run)
   return (run.follows or by_webhook) and is_paused(run.job)
 end
 
+-- Stores the periods of a member. A schedule also gets their last end as `pausedUntil` (ms, or 'inf'), so that those who
+-- show it need not read the pauses.
+local function store_periods(member, periods)
+  redis.call('HSET', space .. 'pauses:periods', member, cjson.encode(periods))
+  if not string.find(member, '^schedule:') then
+    return
+  end
+  local last_end = 0
+  for _, period in ipairs(periods) do
+    last_end = has_ended(period) and last_end or math.max(last_end, period.ends or math.huge)
+  end
+  redis.call('HSET', space .. member, 'pausedUntil', last_end == math.huge and 'inf' or string.format('%.0f', last_end))
+end
+
 -- Takes a job out of a pause's record, and deletes the record with its last job.
 local function leave(job, pause_id)
   redis.call('SREM', space .. 'pause:' .. pause_id, job)
@@ -56,17 +93,22 @@ local function leave(job, pause_id)
   end
 end
 
+local function leave_all(member)
+  for _, period in ipairs(periods_of(member)) do
+    leave(member, period.id)
+  end
+  redis.call('HDEL', space .. 'pauses:periods', member)
+end
+
 -- Called when a job or schedule is deleted. Its pauses stay if one of the `other_kind` has the same id.
 local function forget(job, other_kind)
   if redis.call('EXISTS', space .. other_kind .. ':' .. job) == 0 then
-    for _, period in ipairs(periods_of(job)) do
-      leave(job, period.id)
-    end
-    redis.call('HDEL', space .. 'pauses:periods', job)
+    leave_all(job)
   end
 end
 
 return {
   periods_of = periods_of, has_ended = has_ended, in_force = in_force, is_paused = is_paused, stopping = stopping,
-  refuses = refuses, leave = leave, forget = forget,
+  refuses = refuses, leave = leave, leave_all = leave_all, forget = forget, schedule_member = schedule_member,
+  exists = exists, store_periods = store_periods, periods_of_schedule = periods_of_schedule,
 }

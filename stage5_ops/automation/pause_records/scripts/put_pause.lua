@@ -3,7 +3,7 @@
 local Pauses = require 'stage5_ops.automation.pause_records.scripts.pauses'
 local Time = require 'lib.time'
 
--- The times are in ms, or '' for now and for no end.
+-- `jobs` are members, as in pauses.lua. The times are in ms, or '' for now and for no end.
 local id, reason, jobs = ARGV[3], ARGV[4], cjson.decode(ARGV[5])
 local starts, ends, most_pauses = tonumber(ARGV[6]), tonumber(ARGV[7]), tonumber(ARGV[8])
 
@@ -28,7 +28,7 @@ end
 local periods = {}
 for _, job in ipairs(jobs) do
   local kept, unended = kept_periods(job)
-  if redis.call('EXISTS', space .. 'job:' .. job, space .. 'schedule:' .. job) == 0 then
+  if not Pauses.exists(job) then
     return { 'NOT_FOUND', job }
   elseif unended >= most_pauses then
     return { 'FULL', job }
@@ -40,7 +40,7 @@ local period = { id = id, starts = math.max(starts or 0, Time.now), ends = ends 
 period.at_once = period.starts == Time.now
 for _, job in ipairs(jobs) do
   table.insert(periods[job], period)
-  redis.call('HSET', space .. 'pauses:periods', job, cjson.encode(periods[job]))
+  Pauses.store_periods(job, periods[job])
   redis.call('SADD', space .. 'pause:' .. id, job)
 end
 local record = cjson.encode({ period = period, reason = reason, by = by, at = Time.stamp })

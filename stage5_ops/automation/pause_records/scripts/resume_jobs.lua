@@ -15,7 +15,7 @@ for _, job in ipairs(jobs) do
       if period.starts > Time.now then
         table.remove(periods, i)
       end
-      redis.call('HSET', space .. 'pauses:periods', job, cjson.encode(periods))
+      Pauses.store_periods(job, periods)
       left[#left + 1] = job
       break
     end

@@ -22,7 +22,7 @@ def show_pause(visit: PageRequest) -> Response:
 
 
 def pauses_of(visit: PageRequest, job_id: str = "") -> list[Pause]:
-    """Return the active and planned pauses of one job or of all. A page is useful without them."""
+    """Return the pauses of the job and the schedule with an id, or else all. A page is useful without them."""
     # Several parts of one page ask.
     known: dict[str, list[Pause]] = g.setdefault("pauses", {})
     if job_id not in known and visit.may("viewer"):
@@ -34,7 +34,7 @@ def pauses_of(visit: PageRequest, job_id: str = "") -> list[Pause]:
 def job_is_paused(visit: PageRequest, job_id: str) -> bool:
     """Return whether a pause is known to cover the job now."""
     if visit.may("viewer"):
-        return any(pause["state"] == "active" for pause in pauses_of(visit, job_id))
+        return any(pause["state"] == "active" and pause["jobs"] for pause in pauses_of(visit, job_id))
     with suppress(DtsError):
         return StorePausePages.on(visit.context.service).job_is_paused(job_id)
     return False

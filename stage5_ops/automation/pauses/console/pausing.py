@@ -13,7 +13,7 @@ from stage5_ops.automation.pause_records.documents import LONGEST_REASON, NewPau
 from stage5_ops.automation.pause_records.texts import short_time
 from stage5_ops.automation.pauses.console.forms import NONE_TICKED, back_path, count_message, selected_rows, sent_ids
 from stage5_ops.automation.pauses.console.operations import Selection, StorePausePages
-from stage5_ops.automation.pauses.console.schedules import change_schedules
+from stage5_ops.automation.pauses.console.schedules import schedule_form
 from stage5_ops.automation.pauses.operations import StorePauses
 from stage5_ops.console.page_request import FlashMessage, PageRequest
 from stage5_ops.console.zones import as_typed, named_zone
@@ -23,8 +23,8 @@ _PERIOD_REFUSALS = ("pauses.over", "pauses.order", "pauses.begun")
 
 def pause_selected(visit: PageRequest) -> Response:
     """Ask for the reason and the times or, if the form has them, store the pause."""
-    if "own" in request.form:
-        return change_schedules(visit, sent_ids("own"), "paused")
+    if own := sent_ids("own"):
+        return schedule_form(visit, own[0])
     if "extends" in request.form and "reason" not in request.form:
         return _extension_form(visit, request.form["extends"])
     if "all-pages" in request.form:

@@ -13,6 +13,7 @@ from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.phrases import decode_phrases, find_phrase, phrase, with_phrases
 from common.text.timestamps import to_seconds_or_zero
+from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.base.problems import Problem
 from stage5_ops.base.problems import ProblemKind as Kind
 from stage5_ops.base.runs import RunRef
@@ -44,7 +45,9 @@ class SuspectReader:
         ids = [name for name in next_checks if name not in same or (name in self._suspects and name not in suspects)]
         suspects |= {suspect.id: suspect for suspect in self._records.suspects(ids, OVERDUE)}
         self._next_checks, self._suspects = next_checks, suspects
-        return [suspect for suspect in suspects.values() if not suspect.is_paused(survey.now)]
+        pauses = PauseStore(survey.store).pauses() if suspects else []
+        paused = {schedule_id for pause in pauses for schedule_id in pause["schedules"]}
+        return [suspect for suspect in suspects.values() if not (suspect.id in paused or suspect.is_paused(survey.now))]
 
 
 class ScheduleCheck:

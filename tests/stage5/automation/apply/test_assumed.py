@@ -80,9 +80,8 @@ def test_steps_with_another_limit_are_named(ways: Ways) -> None:
 
 
 def test_the_next_time_of_an_apply_follows_calendars_and_pauses(ways: Ways) -> None:
-    times = {**NIGHTLY, "timezone": "Asia/Shanghai", "calendar": "office"}
-
-    def next_times(command: str) -> list[str]:
+    def next_times(command: str, **paused: str) -> list[str]:
+        times = {**NIGHTLY, "timezone": "Asia/Shanghai", "calendar": "office", **paused}
         task = {"content": command}
         calendar = {"calendarId": "office", "holidays": ["2090-01-02"]}
         text = apply(
@@ -96,8 +95,8 @@ def test_the_next_time_of_an_apply_follows_calendars_and_pauses(ways: Ways) -> N
         ways.client.pause_schedule(name)
     assert next_times("two") == []
     for name in "ab":
-        ways.client.pause_schedule(name, "2090-01-04T00:00:00Z")
-    assert next_times("three") == ["2090-01-05T03:00:00+08:00"] * 2
+        ways.client.resume_schedule(name)
+    assert next_times("three", paused="2090-01-04T00:00:00Z") == ["2090-01-05T03:00:00+08:00"] * 2
 
 
 def test_many_jobs_get_a_summary_and_one_warning(ways: Ways, move_to: Move) -> None:

@@ -39,7 +39,7 @@ def test_the_task_manager_rests_until_a_paused_schedule_passes_its_next_time(pay
     assert payouts.listed() == []
     assert from_seconds((payouts.redis.zscore("works:due", "pay") or 0) / 1000) == "2027-03-02T23:00:00.000Z"
 
-    payouts.clock.advance(120)
+    payouts.pass_hours(1)
     assert payouts.listed() == ["eu 03-02 schedule-paused"]
 
 
@@ -137,7 +137,7 @@ def test_a_paused_day_is_still_open_after_years(payouts: Payouts) -> None:
     payouts.schedule("eu")
     payouts.schedule("us", paused=True)
     payouts.night()
-    payouts.service.pause_schedule("eu", ANN)
+    payouts.schedule("eu", paused=True)
     payouts.clock.advance(600 * DAY)
     payouts.open_work()
     assert (payouts.cell("03-01")["state"], payouts.cell("03-01")["reason"]) == ("open", "schedule-paused")

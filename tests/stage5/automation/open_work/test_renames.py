@@ -134,7 +134,8 @@ def test_the_pauses_of_the_job_and_of_its_schedule_stay(nights: Nights) -> None:
 
     rename(nights)
 
-    assert [pause["jobs"] for pause in nights.pauses.pauses()["pauses"]] == [["payout"]]
+    members = sorted((pause["jobs"], pause["schedules"]) for pause in nights.pauses.pauses()["pauses"])
+    assert members == [([], ["payout"]), (["payout"], [])]
     assert (nights.service.schedule("payout") or {})["paused"] is True
 
 

@@ -78,9 +78,11 @@ def test_status_counts_paused_schedules(dts: Dts, ops: Maintenance, monkeypatch:
     monkeypatch.setattr("stage5_ops.system.problems.commands._read_problems", lambda *_: {"problems": []})
     ops.nightly("over", schedule={**NIGHTLY, "paused": "2020-01-01T00:00Z"})
     assert "No problems" in dts("status").stderr
-    ops.service.pause_schedule("pay", OPS)
-    ops.service.pause_schedule("sync", OPS, FAR)
-    assert dts("status").stderr.startswith("The system itself works.\n2 schedules are paused: pay, sync.")
+    ops.nightly("pay", schedule={**NIGHTLY, "paused": True})
+    ops.service.pause_schedule("sync", OPS, FAR, "new disks")
+    notes = dts("status").stderr
+    assert notes.startswith(f"The system itself works.\n1 schedule paused by ops until {FAR}: new disks\n")
+    assert "1 schedule is paused: pay." in notes
 
 
 def test_replacing_a_paused_schedule_warns_that_its_pause_ends(dts: Dts, ops: Maintenance, tmp_path: Path) -> None:
@@ -152,12 +154,13 @@ def test_an_apply_names_each_paused_job_that_its_files_no_longer_have(
 
 
 @pytest.mark.usefixtures("ops")
-@pytest.mark.parametrize("options", [[], ["--prune"]])
-def test_an_apply_names_a_removed_job_whose_schedule_is_paused(dts: Dts, tmp_path: Path, options: list[str]) -> None:
+def test_an_apply_names_a_removed_job_whose_schedule_is_paused(dts: Dts, tmp_path: Path) -> None:
     apply_jobs(dts, tmp_path, ["dump"])
     dts("schedule", "pause", "dump")
-    (warning,) = apply_jobs(dts, tmp_path, ["export"], *options)
+    (warning,) = apply_jobs(dts, tmp_path, ["export"])
     assert warning.startswith("dump: no longer in the files, and the schedule was paused.")
+    pruned = dts("apply", str(tmp_path / "jobs.json"), "--source", "git", "--prune")
+    assert "job dump can't be deleted: it has a pause" in pruned.output
 
 
 def test_a_run_by_hand_keeps_its_warning(dts: Dts, ops: Maintenance) -> None:

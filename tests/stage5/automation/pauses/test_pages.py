@@ -83,3 +83,19 @@ def test_an_approver_is_told_of_a_pause(nights: Nights, browser: Browser, shape:
     nights.pauses.pause_jobs(["load"], "upgrade", "ann")
     task_id = f"{run_id}.a" if shape else run_id
     assert "although the job is paused by ann: upgrade" in browser.get(f"/approvals/{task_id}").text
+
+
+def test_the_schedule_of_a_job_is_paused_alone_with_a_reason(browser: Browser, nights: Nights) -> None:
+    assert "Pause only the schedule" in browser.get("/jobs/pay").text
+    assert 'action="/schedules/pay/pause"' in browser.post("/jobs/pause", own="pay").text
+    assert "has passed" in browser.post("/schedules/pay/pause", reason="bank holiday", until="2020-01-01T00:00").text
+
+    browser.post("/schedules/pay/pause", reason="bank holiday", until="2099-01-01T00:00")
+    (pause,) = nights.pauses.pauses()["pauses"]
+    for path in ("/", "/jobs/pay", f"/pauses/{pause['pauseId']}"):
+        assert re.search(r"Schedule paused by [^<]*: bank holiday", browser.get(path).text), path
+    assert "bank holiday" in browser.get("/jobs").text
+    assert "Pause the whole job" in browser.get("/jobs/pay").text
+
+    browser.post(f"/pauses/{pause['pauseId']}/resume", all="1")
+    assert nights.pauses.pauses() == {"pauses": [], "pausedSchedules": []}

@@ -30,3 +30,19 @@ def test_a_run_by_hand_passes_and_an_ignored_pause_does_not(redis: Redis, paused
 
     (violation,) = nights.violations()
     assert violation.startswith("I53 its schedule" if paused == "pay" else "I53 another run")
+
+
+def test_a_schedule_that_ignores_its_own_pause_is_found(redis: Redis) -> None:
+    clock = MovedClock(redis)
+    nights = Nights(redis)
+    nights.nightly("pay")
+    nights.service.pause_schedule("pay", ANN, reason="bank holiday")
+
+    redis.rename("pauses:periods", "hidden")
+    clock.advance(3 * HOUR)
+    ScheduleScan(nights.store, TERM, clock).step()
+    nights.finish(nights.ready()[0])
+    redis.rename("hidden", "pauses:periods")
+
+    (violation,) = nights.violations()
+    assert violation.startswith("I53 its schedule")

@@ -4,6 +4,7 @@ Outlines are taken from the stored JSON, because validating thousands of definit
 """
 
 import json
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -62,7 +63,8 @@ def read_outlines(store: TaskStore, job_ids: Sequence[str], schedule_ids: Sequen
         for stored in SurveyStore(store).schedules(batch):
             with suppress(*_DAMAGED):
                 outline = _outline("schedule", stored.schedule_id, stored.spec_json)
-                automatic = stored.paused is not True and bool(stored.next or stored.paused)
+                is_retired = stored.paused is True or math.isinf(stored.paused_until)
+                automatic = not is_retired and bool(stored.next or stored.paused)
                 needed = outline.calendar or outline.step_jobs or outline.has_blank_text
                 yield replace(outline, trusted=stored.trusted, automatic=automatic, stored=stored if needed else None)
 

@@ -19,7 +19,7 @@ local function skips(history)
       return false
     end
     local outcome = string.match(text, '"outcome":"(%a+)"')
-    if outcome == 'fired' or string.find(text, '"run.paused"', 1, true) then
+    if outcome == 'fired' or string.find(text, '"run.paused', 1, true) then
       return false
     elseif (outcome == 'skipped' or outcome == 'missed') and not string.find(text, '"manual":true', 1, true) then
       return true

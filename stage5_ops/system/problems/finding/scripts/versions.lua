@@ -10,9 +10,10 @@ for _, id in ipairs(redis.call('SMEMBERS', jobs)) do
 end
 for _, id in ipairs(redis.call('ZRANGE', schedules, 0, -1)) do
   -- A schedule that is deleted and stored again repeats its revisions, so the digest counts.
-  local digest, trusted, paused, calendar_revision, next_time =
-    hmget(schedule_prefix .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next')
+  local digest, trusted, paused, calendar_revision, next_time, paused_until =
+    hmget(schedule_prefix .. id, 'digest', 'trusted', 'paused', 'calendarRevision', 'next', 'pausedUntil')
   lines[#lines + 1] = 'schedule ' .. id .. ' ' .. (digest or '') .. (paused or '') .. (calendar_revision or '')
+    .. (paused_until or '')
     .. (trusted == digest and ' trusted' or '') .. (next_time == '' and ' ended' or '')
 end
 local secrets = redis.call('HGETALL', all_secrets)

@@ -106,7 +106,9 @@ def test_edit_copy_and_backfill_open_their_forms(browser: Browser, backend: Cons
 def test_the_schedule_of_an_unreadable_job_can_be_paused(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", SCHEDULED)
     backend.redis.hset("job:tidy", "spec", '{"newer": 1}')
-    assert actions(press(browser, browser.get("/schedules/tidy").text, "Pause").text) == ["Run", "Resume"]
+    form = press(browser, browser.get("/schedules/tidy").text, "Pause").text
+    assert 'action="/schedules/tidy/pause"' in form
+    assert actions(browser.followed(browser.post("/schedules/tidy/pause")).text) == ["Run", "Resume"]
 
 
 @pytest.mark.parametrize(

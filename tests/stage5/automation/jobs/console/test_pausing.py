@@ -45,7 +45,7 @@ def pause_paths(page: str) -> list[str]:
 def test_select_all_and_resume_leaves_earlier_pauses_alone(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.pause_schedule("backup", "ann", "2095-01-01T00:00:00Z")
     assert "All is well" not in browser.get("/").text
-    assert "Schedules with a pause of their own: 1" in browser.get("/").text
+    assert "Schedule paused by ann: no reason given" in browser.get("/").text
     browser.post("/jobs/pause", one="audit", reason="retired")
     assert 'name="reason"' in browser.post("/jobs/pause", schedule=ALL).text
 
@@ -101,7 +101,8 @@ def test_the_start_page_plans_no_run_inside_a_pause(browser: Browser, backend: C
 def test_the_switch_of_an_extra_schedule_does_not_pause_its_job(browser: Browser, backend: ConsoleBackend) -> None:
     backend.service.put_schedule("extra", Schedule.of({"cron": "@daily", "job": "backup"}), "tester")
     assert 'name="own" value="extra"' in browser.get("/jobs").text
-    browser.post("/jobs/pause", own="extra")
+    assert 'action="/schedules/extra/pause"' in browser.post("/jobs/pause", own="extra").text
+    browser.post("/schedules/extra/pause", reason="bank holiday")
     assert listed(browser.get("/jobs?paused=1").text) == ["/schedules/extra"]
 
 
@@ -204,7 +205,7 @@ def test_the_pause_of_a_schedule_is_told_from_that_of_its_job(browser: Browser, 
     backend.service.pause_schedule("backup", "mia")
     page = browser.get("/jobs/backup").text
     assert "Pause the whole job" in page
-    assert "It was last changed by mia." in page
+    assert "Schedule paused by mia: no reason given" in page
     browser.post("/jobs/pause", schedule=ALL, reason="upgrade")
     assert browser.get("/jobs").text.count("schedule paused separately") == 1
 

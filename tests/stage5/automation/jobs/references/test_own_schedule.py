@@ -58,14 +58,16 @@ def test_a_refused_job_stores_no_schedule(system: System) -> None:
 
 
 @pytest.mark.long
-def test_a_pause_by_hand_stays_until_the_job_changes_paused(system: System) -> None:
+def test_a_pause_by_hand_stays_whatever_the_job_says(system: System) -> None:
     system.put_job(schedule=OWN)
     system.service.pause_schedule("report", "bob")
     seen = []
     for change in ({"cron": "@daily"}, {"paused": False}, {"paused": True}, {}):
         system.put_job(schedule=OWN | change)
         seen.append(system.schedule("report")["paused"])
-    assert seen == [True, False, True, False]
+    assert seen == [True] * 4
+    system.service.resume_schedule("report", "bob")
+    assert system.schedule("report")["paused"] is False
 
 
 def test_it_can_be_run_and_backfilled_but_not_edited(system: System) -> None:
