@@ -20,12 +20,14 @@ def explain_pauses(
     plan.warnings += lost_pause_warnings(leaving, pauses)
     plan.warnings += _removed_while_paused(plan, wanted, listed, leaving)
     changed = {(change.step["kind"], change.step["id"]) for change in plan.changes}
+    heirs = {step["id"]: step["renamedTo"] for step in plan.steps if "renamedTo" in step}
     for pause in pauses:
-        jobs = set(pause["jobs"]).difference(leaving)
+        jobs = {heirs.get(name, name) for name in pause["jobs"]}.difference(leaving)
+        schedules = {heirs.get(name, name) for name in pause["schedules"]}
         covered = {
             key: found
             for key, found in wanted.items()
-            if found.name in plan.effective and (_owner(found) in jobs or found.id in pause["schedules"])
+            if found.name in plan.effective and (_owner(found) in jobs or found.id in schedules)
         }
         for definition in covered.values():
             values = plan.effective[definition.name]

@@ -44,11 +44,19 @@ local function copy_pauses(old, id)
   end
 end
 
+-- Lets the `overlap` of the new job's schedule count the runs that the old schedule has started.
+local function copy_scheduled_runs(old, id)
+  local old_runs = hmget(space .. 'schedule:' .. old, 'runs') or ''
+  local own_runs = hmget(space .. 'schedule:' .. id, 'runs') or ''
+  local separator = old_runs ~= '' and own_runs ~= '' and ' ' or ''
+  redis.call('HSET', space .. 'schedule:' .. id, 'runs', old_runs .. separator .. own_runs)
+end
+
 local function has_own_schedule(id)
   return hmget(space .. 'schedule:' .. id, 'ownedByJob')
 end
 
--- Called when a job gets a new revision.
+-- Called when a job gets a new revision. Returns the job that it has replaced, if any.
 local function on_put(id, spec)
   local old = job_to_replace(id, spec)
   if old ~= Renames.heir_of(id) then
@@ -58,10 +66,12 @@ local function on_put(id, spec)
     copy_pauses(old, id)
     if has_own_schedule(old) and has_own_schedule(id) then
       copy_pauses(Pauses.schedule_member(old), Pauses.schedule_member(id))
+      copy_scheduled_runs(old, id)
     end
     Renames.begin(old, id)
     Shared.delete_job(old)
   end
+  return old
 end
 
 return { refusal = refusal, on_put = on_put }

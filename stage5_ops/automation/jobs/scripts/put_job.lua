@@ -72,9 +72,12 @@ Shared.index_follower(id, hmget(job, 'summary'), summary)
 local text, dropped = string.format('%d', number), string.format('%d', number - tonumber(kept_revisions))
 redis.call('HSET', job, 'revision', text, 'spec', spec, 'digest', digest, 'secrets', secrets, 'summary', summary,
   'updatedAt', Time.stamp, 'updatedBy', by)
-Formerly.on_put(id, spec)
+local replaced = Formerly.on_put(id, spec)
 WorkChanges.note_definition(id)
 RunOrder.follow_definition(id)
+if replaced then
+  RunOrder.inherit_runs(replaced, id)
+end
 local commit = git_commit ~= '' and ',"commit":' .. cjson.encode(git_commit) or ''
 redis.call('HSET', revisions, text, spec, text .. ':about',
   '{"updatedAt":"' .. Time.stamp .. '","updatedBy":' .. History.author.json .. commit .. '}')

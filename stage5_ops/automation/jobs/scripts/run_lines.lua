@@ -5,6 +5,7 @@
 -- A run is named by the id of its workflow, or by `task:<id>` if it is a single task. It has its line in `inLine`,
 -- unless that is the first kind.
 local Nesting = require 'stage5_ops.base.store.scripts.nesting'
+local Renames = require 'stage5_ops.automation.open_work.scripts.renames'
 local Time = require 'lib.time'
 
 local function single_task(run)
@@ -47,7 +48,9 @@ end
 
 -- Returns whether a member of a line is still the run that has joined it, and not a later one with the same id.
 local function belongs_to(run, line)
-  return hmget(key_of(run), 'job') == (string.match(line, '^job:([^:]+)', #space + 1) or false)
+  local job = hmget(key_of(run), 'job')
+  local job_of_line = string.match(line, '^job:([^:]+)', #space + 1) or false
+  return job == job_of_line or job and Renames.heir_of(job) == job_of_line
 end
 
 local function is_by_params(line)
@@ -89,9 +92,10 @@ local function digest_of(job, params)
   return digest(table.concat(digests))
 end
 
--- Returns the line that today's definitions give a run, or a false value.
-local function wanted_line(run)
+-- Returns the line that today's definitions give a run, or a false value. With `heir`, it is a line of that job.
+local function wanted_line(run, heir)
   local job, params = hmget(key_of(run), 'job', 'jobParams')
+  job = heir or job
   if job then
     local one_at_a_time, same_params = hmget(space .. 'job:' .. job, 'oneAtATime', 'sameParams')
     if one_at_a_time or not single_task(run) and is_rollout(job) then

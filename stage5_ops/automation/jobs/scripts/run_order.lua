@@ -280,6 +280,17 @@ local function add_open_runs(job)
   end
 end
 
+-- Call it when `heir` has replaced the job `old`. The runs of the heir then wait for the unfinished ones of that job.
+local function inherit_runs(old, heir)
+  for _, name in ipairs(redis.call('ZRANGE', space .. 'job:' .. old .. ':runs', -LAST_RUNS, -1)) do
+    local run = string.match(name, '^workflow:(.*)') or name
+    local line = is_whole_run(key_of(run)) and goes_on(run) and RunLines.wanted_line(run, heir)
+    if line then
+      redis.call('ZADD', line, 'NX', 0, run) -- It also keeps its place in the old line.
+    end
+  end
+end
+
 -- Call it after a job was stored, or a schedule that names it was stored or deleted.
 local function follow_definition(job)
   if RunLines.store_rule(job) then
@@ -305,4 +316,5 @@ end
 return {
   must_wait = must_wait, enter = enter, hold_back = hold_back, leave = leave, on_end = on_end, is_next = is_next,
   give_turn = give_turn, step_aside = step_aside, follow_definition = follow_definition, follow_schedule = follow_schedule,
+  inherit_runs = inherit_runs,
 }

@@ -8,13 +8,14 @@ import pytest
 from common.domain.errors import AlreadyDone, InvalidJob, NeedsAdmin, Unavailable
 from common.features.schedules.schedule import Schedule
 from common.store.scripts import Scripts
+from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, Writer
 from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.changing import TASK, TODAY, Office, new_office, payout
-from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
+from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, TUESDAY, Nights
 
 pytestmark = pytest.mark.long
 
@@ -234,3 +235,26 @@ def test_the_days_of_a_workflow_count_while_its_step_still_names_the_old_job(nig
     JobStore(nights.store).put("payout", Job.of({"task": TASK, "params": DAY, "formerly": "pay"}), Writer(ANN))
 
     assert Updates(nights.store).rule("night").step_days == before.step_days != ()
+
+
+def test_the_renamed_schedule_skips_a_time_while_the_old_run_goes_on(nights: Nights) -> None:
+    nights.nightly("pay")
+    old_run = nights.fire("pay", MONDAY)
+
+    nights.nightly("payout", formerly="pay", schedule={**NIGHTLY, "overlap": "skip"})
+    nights.fire("payout", TUESDAY)
+
+    assert nights.ready() == [old_run]
+    assert nights.store.schedule_history("payout")[-1]["outcome"] == "skipped"
+
+
+def test_a_run_of_the_renamed_job_waits_for_its_turn_behind_the_old_run(nights: Nights) -> None:
+    nights.nightly("pay", params=DAY, oneAtATime=True)
+    old_run = nights.run("pay", day=MONDAY)
+
+    rename(nights, oneAtATime=True)
+    new_run = nights.run("payout", day=TUESDAY)
+    assert nights.ready() == [old_run]
+
+    nights.finish(old_run)
+    until(lambda: nights.ready() == [new_run])

@@ -1,6 +1,7 @@
 """Pauses in the terminal."""
 
 import json
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -206,3 +207,17 @@ def test_the_audit_log_has_the_reason_of_a_pause(dts: Dts, monkeypatch: pytest.M
     assert dts(*audit).stdout.count("\t") == 7, "scripts count on these columns"
     monkeypatch.setattr("dts_tools.cli.views.audit.on_terminal", lambda: True)
     assert "reason: retired" in dts(*audit).stdout
+
+
+def test_an_apply_that_renames_a_paused_job_promises_no_next_time(dts: Dts, ops: Maintenance, tmp_path: Path) -> None:
+    apply_jobs(dts, tmp_path, ["dump"])
+    dts("schedule", "pause", "dump", "--reason", "new disks")
+    file = tmp_path / "jobs.json"
+    file.write_text(
+        json.dumps({"jobId": "export", "formerly": "dump", "schedule": NIGHTLY, "task": {"content": "true"}})
+    )
+
+    output = dts("apply", str(file), "--source", "git").output
+    assert "; next " not in output
+    assert re.search("export: still paused by .*: new disks", output)
+    assert [pause["schedules"] for pause in ops.pauses.pauses()["pauses"]] == [["export"]]
