@@ -42,15 +42,16 @@ class DoneWork:
             return Wait(why, interrupted=True)
         if obstacle.state == "partial":
             return End(Status.FAILED, with_advice(str(refusal)))
+        command = again_command(obstacle.job_id, obstacle.options)
         if obstacle.state == "forgotten":
-            english = "{}. If it is not done, run it with `dts run {} -p NAME=VALUE --again`. Then retry this run"
-            return End(Status.FAILED, phrase("once.step-forgotten", english, str(refusal), obstacle.job_id))
+            english = "{}. If it is not done, run it with `{}`. Then retry this run"
+            return End(Status.FAILED, phrase("once.step-forgotten", english, str(refusal), command))
         if obstacle.state == "unknown":
             english = (
-                "{0}. If it is not done, run it with `dts run {1} -p NAME=VALUE --again`; "
+                "{0}. If it is not done, run it with `{2}`; "
                 "otherwise close it with `dts job close {1} --day DATE`. Then retry this run"
             )
-            return End(Status.FAILED, phrase("once.step-unknown", english, str(refusal), obstacle.job_id))
+            return End(Status.FAILED, phrase("once.step-unknown", english, str(refusal), obstacle.job_id, command))
         fields = {StoredTask.done_by_json.name: compact_json(obstacle._asdict())}
         return Wait(fields=fields, again=True) if step.stored.phase == OPEN else Resolved(fields)
 
@@ -61,7 +62,7 @@ class DoneWork:
         outcome = self._as_done(step, obstacle)
         if isinstance(outcome, Wait):
             return outcome
-        advice = phrase("once.insist", "{}. To do it again, use `{}`", outcome.error, again_command(obstacle.job_id))
+        advice = phrase("once.insist", "{}. To do it again, use `{}`", outcome.error, _again_command(step))
         return replace(outcome, error=advice) if outcome.status is Status.SUCCESS else outcome
 
     def _as_done(self, step: Step, obstacle: Obstacle) -> End | Wait:
@@ -107,23 +108,18 @@ class DoneWork:
     def _without_result(self, step: Step, note: str) -> End:
         """Raises InvalidWorkflow if a later step needs the result."""
         if user := user_of_value(self._store, step):
-            english = (
-                "{0}, but {1} uses its value, which dts does not have. "
-                "To do the work again: `dts run {2} -p NAME=VALUE --again`"
-            )
-            raise InvalidWorkflow(phrase("once.step-no-value", english, note, user, _job_of(step)))
+            english = "{0}, but {1} uses its value, which dts does not have. To do the work again: `{2}`"
+            raise InvalidWorkflow(phrase("once.step-no-value", english, note, user, _again_command(step)))
         self._check_files_unused(step, note)
         # A child run without a value would count as one that has returned too much.
         return End(Status.SUCCESS, note, "{}" if step.plan.job else "")
 
     def _check_files_unused(self, step: Step, note: str) -> None:
         if not step.plan.job and (user := user_of_files(self._store, step)):
-            english = (
-                "{0}, but {1} reads its output or artifacts, which dts does not have. "
-                "To do the work again: `dts run {2} -p NAME=VALUE --again`"
-            )
-            raise InvalidWorkflow(phrase("once.step-no-files", english, note, user, _job_of(step)))
+            english = "{0}, but {1} reads its output or artifacts, which dts does not have. To do the work again: `{2}`"
+            raise InvalidWorkflow(phrase("once.step-no-files", english, note, user, _again_command(step)))
 
 
-def _job_of(step: Step) -> str:
-    return step.plan.job or step.stored.job_id
+def _again_command(step: Step) -> str:
+    obstacle = Obstacle(**json.loads(step.stored.done_by_json))
+    return again_command(obstacle.job_id, obstacle.options)

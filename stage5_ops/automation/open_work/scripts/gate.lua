@@ -96,14 +96,23 @@ local function obstacle(piece, start)
     return nil
   end
   local note = record.state == 'closed' and record.closed.note or piece.outerNote
-  return { state = state, job = piece.job, work = piece.id, run = run and run.run, note = note,
+  return { state = state, job = piece.job, work = piece.id, run = run and run.run, note = note, piece = piece,
     title = run and Records.title_of(piece.job, run) or state == 'input' and piece.openInput or piece.otherSuccess }
+end
+
+-- Returns what the advice needs to name a piece's parameters, as JSON. It is '' if that would make each message long.
+local LONGEST_PARAMS = 1000
+local function params_for_advice(piece)
+  local params = piece.params or ''
+  local is_usable = params ~= '' and #params <= LONGEST_PARAMS
+  return is_usable and cjson.encode({ params = params, chosen = piece.chosen or '', period = piece.period or '' }) or ''
 end
 
 -- Returns an obstacle as a list of one phrase in JSON. common/features/stage5/jobs/once.py reads its values.
 local function reason(found)
   local text = string.format(ENGLISH[found.state], found.state == 'closed' and found.note or found.title or '')
-  local phrase = { text, IDS[found.state], found.job, found.work, found.run or '', found.title or '', found.note or '' }
+  local phrase = { text, IDS[found.state], found.job, found.work, found.run or '', found.title or '', found.note or '',
+    params_for_advice(found.piece) }
   return cjson.encode({ phrase })
 end
 

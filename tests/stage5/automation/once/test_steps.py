@@ -69,7 +69,7 @@ def pay(redis: Redis, request: pytest.FixtureRequest) -> Iterator[Payouts]:
     assert [seen for seen in found.violations() if not seen.startswith("I16")] == []
 
 
-ADVICE = ". To do it again, use `dts run pay -p NAME=VALUE --again`"
+ADVICE = f". To do it again, use `dts run pay -p day={MONDAY} --again`"
 DONE = Status.SUCCESS, "already done by pay#1" + ADVICE
 
 
@@ -248,7 +248,7 @@ def test_a_day_older_than_the_records_fails_the_step_with_advice(pay: Payouts) -
     pay.submit({"pay": PAY})
     status, error = pay.end("w.pay")
     assert status is Status.FAILED
-    assert "`dts run pay -p NAME=VALUE --again`" in error
+    assert f"`dts run pay -p day={MONDAY} --again`" in error
 
 
 def test_a_schedule_that_meets_a_step_has_its_day_opened_by_its_failure(pay: Payouts) -> None:
