@@ -42,6 +42,8 @@ def advising_again(connection: TaskConnection) -> Iterator[None]:
 def _advice(state: str, run_name: str) -> str:
     if state == "partial":
         return f"To finish that run, use `dts retry {run_name}`. To do all steps again, add --again"
+    if state == "input":
+        return "It starts by itself when that is done. To start it without that input, add --again"
     return "To do it again, add --again"
 
 

@@ -25,8 +25,11 @@ Reason = Literal[
     "unknown",
 ]
 """Why work is not done. Lists have those from `cancelled` on only on request."""
-InputState = Literal["open", "running", "later", "not-started"]
-"""Why an input of a follower is not done. `running` includes work that waits in a plan. The most urgent comes first."""
+InputState = Literal["open", "running", "later", "not-started", "closed"]
+"""Why an input of a follower is not done, the most urgent first. `running` includes work that waits in a plan.
+
+`closed`: all that the follower covers of this leader is closed, so there is nothing to read.
+"""
 Because = Literal["declared", "schedule", "leader", "scheduled-time", "step", "no-date", "unclear"]
 
 

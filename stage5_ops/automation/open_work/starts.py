@@ -77,9 +77,13 @@ def with_scheduled_piece[Run: MayBeRun](
 
 
 def _open_input(store: TaskStore, rule: Rule, piece: Piece) -> str:
-    """Return the job and the period of an input that has failed or is being done, or ''."""
+    """Return the job and the period of an input without which a person must insist, or ''.
+
+    A job that can choose its own period may work on days from before its leader, so only an open input stops it.
+    """
     missing = Updates(store).inputs().missing(rule, piece)
-    return f"{missing.job} {missing.period}" if missing and missing.kind in ("open", "running") else ""
+    is_in_the_way = missing and (rule.needs_inputs or missing.kind in ("open", "running"))
+    return f"{missing.job} {missing.period}" if missing and is_in_the_way else ""
 
 
 def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) -> dict[str, object]:

@@ -35,6 +35,7 @@ _INPUT_STATES = {
     "running": "which is being done",
     "later": "whose time has not come",
     "not-started": "which has not run",
+    "closed": "which was closed",
 }
 _BECAUSE = {
     "declared": "",

@@ -65,7 +65,12 @@ class Row:
         self._sees = sees
         self._created = to_seconds(self.rule.created_at)
         self.series: dict[str, Series] = series_of(self.rule, leader.series if leader else {}, view.calendars, view.now)
+        self._series_of_schedule = {
+            schedule_id: key for key, series in reversed(self.series.items()) for schedule_id in series.schedule_ids
+        }
         self._entries: dict[str, list[Entry]] = defaultdict(list)
+        self._work_by_series: dict[tuple[str, str], list[DayWork]] = defaultdict(list)
+        self._work_ids: set[str] = set()
         for record in records:
             if record.status:
                 self._add_record(record)
@@ -82,7 +87,8 @@ class Row:
 
         With `schedule_id`, it is only the work in that row, if the job has this row.
         """
-        rows = {series.schedule_ids[0]: key for key, series in self.series.items()} | {OTHER_WORK: OTHER_WORK}
+        rows = {series.schedule_ids[0]: key for key, series in self.series.items() if schedule_id}
+        rows[OTHER_WORK] = OTHER_WORK
         if schedule_id in rows and len(self.series) > 1:
             return self.work_of_series(day, rows[schedule_id])
         found = sorted((entry.work for entry in self._entries[self._column(day)]), key=urgency)
@@ -130,11 +136,17 @@ class Row:
         work = recorded_work(record, self._sees)
         if record.status == "waiting" and self._is_overdue(record.piece):
             set_reason(work, "overdue")
-        if waits_for := record.waits_for:
+        if (waits_for := record.waits_for) and waits_for["state"] != "closed":
             self._name_input(work, waits_for["jobId"], waits_for["period"])
         success = record.fields.get("success", {}).get("run", "")
         owed_since = max(record.open_since, record.piece.planned_at)
-        self._entries[record.piece.period.day].append(Entry(record.piece, work, owed_since, success))
+        self._add(Entry(record.piece, work, owed_since, success))
+
+    def _add(self, entry: Entry) -> None:
+        piece = entry.piece
+        self._entries[piece.period.day].append(entry)
+        self._work_by_series[piece.period.day, self._row_of(piece)].append(entry.work)
+        self._work_ids.add(piece.work_id)
 
     def _is_overdue(self, piece: Piece) -> bool:
         """Return whether a scheduler should have handled the time of this work by now, or fails to start it."""
@@ -154,10 +166,9 @@ class Row:
         piece = follower_piece(self.rule, followed.piece) if waits or start_has_failed is not None else None
         if not (piece and piece.period.day):
             return
-        entries = self._entries[piece.period.day]
         # Only a run of the leader has the values that come from its steps.
         lacks_values = not self.rule.inputs and None in given_by_leader(self.rule, followed.piece.params).values()
-        if any(lacks_values or entry.piece.work_id == piece.work_id for entry in entries):
+        if piece.work_id in self._work_ids or (lacks_values and self._entries[piece.period.day]):
             return
         if waits:
             work = without_record("leader") | {"state": followed.work["state"]}
@@ -165,12 +176,11 @@ class Row:
         else:
             work = without_record("not-started" if start_has_failed else "waiting")
         work["params"] = dict(piece.params) if self._sees(piece.planned_at) else {}
-        entries.append(Entry(piece, work, followed.owed_since))
+        self._add(Entry(piece, work, followed.owed_since))
 
     def work_of_series(self, day: str, key: str) -> list[DayWork]:
         """Like `work_of`, for one of `series` or for OTHER_WORK."""
-        found = [entry.work for entry in self._entries[self._column(day)] if self._row_of(entry.piece) == key]
-        if found:
+        if found := self._work_by_series[self._column(day), key]:
             return sorted(found, key=urgency)
         if key == OTHER_WORK:
             return [without_record("before-job" if self._is_before_job(day) else "no-time", count=0)]
@@ -180,8 +190,7 @@ class Row:
         """Return the series whose row has this work. After a schedule's values were edited, it stays in that row."""
         if piece.series in self.series:
             return piece.series
-        asking = (key for key, series in self.series.items() if piece.schedule_id in series.schedule_ids)
-        return next(asking, OTHER_WORK)
+        return self._series_of_schedule.get(piece.schedule_id, OTHER_WORK)
 
     def _explanation(self, day: str, all_series: Sequence[Series]) -> DayWork:
         """Return the entry that says why these series have no work on a day."""

@@ -123,7 +123,9 @@ def _why_not_done(day: Day) -> str:
 
 def _advice(table: DayTable, *, of_one_job: bool) -> Iterator[str]:
     days = [day for row in table["jobs"] for day in row["days"]]
-    reasons = {day["reason"] for day in days if day["repairable"]}
+    reasons = {day["reason"] for day in days if day["repairable"] and "waitsFor" not in day}
+    for job_id in sorted({day["waitsFor"] for day in days if day["repairable"] and "waitsFor" in day}):
+        yield f"To make a missing input: dts backfill {job_id} --days FIRST..LAST. `dts job get` names its period."
     command = ["dts retry --open", *(row["jobId"] for row in table["jobs"] if of_one_job)]
     if reasons - {"unknown"} or any(row["olderNotDone"] for row in table["jobs"]):
         yield " ".join(

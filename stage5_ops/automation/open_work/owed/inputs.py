@@ -22,7 +22,7 @@ RECORDED_WITHIN = 60
 
 
 class MissingInput(NamedTuple):
-    """An input that is neither done nor closed."""
+    """An input that keeps a piece from starting."""
 
     kind: InputState
     job: str
@@ -89,7 +89,9 @@ class Inputs:
                 lacks_any = True
                 yield self._not_begun(leader, expected)
         if not (lacks_any or any(record.status == "done" for record in settled)):
-            yield MissingInput("not-started", leader.job_id, min(labels, default=piece.period.label))
+            yield MissingInput(
+                "closed" if labels else "not-started", leader.job_id, min(labels or [piece.period.label])
+            )
 
     def _not_begun(self, leader: Rule, expected: Expected) -> MissingInput:
         """Return an input that has no run, and that nobody owes yet."""
@@ -100,7 +102,9 @@ class Inputs:
             return MissingInput("later", leader.job_id, label, due + RECORDED_WITHIN)
         # A leader that is a follower has no record until one of its own inputs is done.
         above = self.missing(leader, piece)
-        return MissingInput(above.kind if above else "not-started", leader.job_id, label, above.until if above else 0)
+        if above and above.kind != "closed":
+            return MissingInput(above.kind, leader.job_id, label, above.until)
+        return MissingInput("not-started", leader.job_id, label)
 
     def _expected_on(self, rule: Rule, day: date) -> list[Expected]:
         # A schedule whose calendar is gone has no times, and reports that itself.

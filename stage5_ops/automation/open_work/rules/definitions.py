@@ -4,6 +4,8 @@ import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import date
+from functools import cache, partial
 from itertools import islice
 from typing import Any, Literal
 
@@ -212,11 +214,17 @@ def _days_of_step(step: Document, job: Document, rule: Rule) -> list[StepDay]:
 
 def _has_one_time_a_day(schedules: Sequence[RuleSchedule], now: float) -> bool:
     """Return whether no day has two times with the same values. Calendars only remove or move times."""
+    next_days = cache(partial(_next_days, now=now))
     days = []
     for schedule in schedules:
-        with suppress(InvalidSchedule):
-            unbounded = {"calendar": None, "workday": None, "onDayOff": None, "from": None, "until": None}
-            timing = Timetable.of(json.loads(schedule.timetable_json) | unbounded).timing
-            values = json.dumps(schedule.params, sort_keys=True)
-            days += [(values, timing.day_of(time)) for time in islice(timing.times(int(now)), TIMES_SAMPLED)]
+        values = json.dumps(schedule.params, sort_keys=True)
+        days += [(values, day) for day in next_days(schedule.timetable_json)]
     return len(set(days)) == len(days)
+
+
+def _next_days(timetable_json: str, now: float) -> list[date]:
+    unbounded = {"calendar": None, "workday": None, "onDayOff": None, "from": None, "until": None}
+    with suppress(InvalidSchedule):
+        timing = Timetable.of(json.loads(timetable_json) | unbounded).timing
+        return [timing.day_of(time) for time in islice(timing.times(int(now)), TIMES_SAMPLED)]
+    return []

@@ -11,6 +11,7 @@ local job, checks = ARGV[3], decoded(ARGV[5])
 local to_check = Records.key_of(job, 'to-check')
 -- A start can be dropped, and a run deleted, without a change of the record.
 local WHILE_STARTING_MS, WHILE_RUNNING_MS = 10000, 60000
+local WILL_COME = { open = true, running = true, later = true }
 
 local function make_due(record)
   local member, ended = record.wanted.member, decoded(record.wanted.ended)
@@ -34,7 +35,7 @@ local function apply(record, check)
     make_due(record)
   end
   local state = (record.waitsFor or {}).state
-  local is_expected = state and (state ~= 'not-started' or record.wanted and not record.owed)
+  local is_expected = state and (WILL_COME[state] or record.wanted and not record.owed)
   record.isBlocked = Inputs.may_be_blocked(record) and (is_running or record.dueStart or is_expected) and true or nil
   Records.write(record)
   if record.isBlocked ~= was_blocked or state ~= waited_for then

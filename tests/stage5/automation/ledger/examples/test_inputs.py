@@ -54,6 +54,13 @@ def test_a_failed_input_holds_the_day_back_until_it_is_repaired(lab: Lab) -> Non
     assert (lab.did("revenue"), lab.open("revenue"), lab.cell("revenue", "03-01")) == (["03-01"], {}, ["done"])
 
 
+def test_a_manual_start_without_an_input_has_to_insist(lab: Lab) -> None:
+    lab.put(ORDERS, PAYMENTS, REVENUE)
+    lab.hand("orders", "02-10")
+    assert lab.hand("revenue", "02-10") == "input"
+    assert lab.hand("revenue", "02-10", again=True) == "started"
+
+
 def test_a_follower_says_what_it_waits_for_if_all_inputs_have_failed(lab: Lab) -> None:
     lab.put(ORDERS, REPORT)
     lab.until("03-02T03", broken="orders")
