@@ -1,6 +1,7 @@
 """People do everything to jobs whose days count, and a ledger of what the commands have really done is the judge.
 
-LEDGER_SEEDS=2000 plays more seeds, and LEDGER_SEEDS=77:78 only one. UPGRADE_SEEDS does the same across an upgrade.
+LEDGER_SEEDS=2000 plays more seeds, and LEDGER_SEEDS=77:78 only one. UPGRADE_SEEDS does the same across an upgrade,
+and PIPELINE_SEEDS for inputs, months and plans.
 """
 
 import os
@@ -12,6 +13,7 @@ import pytest
 from redis import Redis
 
 from tests.stage5.automation.ledger.ledger import Fault
+from tests.stage5.automation.ledger.pipeline import Pipeline
 from tests.stage5.automation.ledger.releases import OldRelease, new_system, old_release
 from tests.stage5.automation.ledger.story import Story
 from tests.stage5.automation.ledger.upgrade import UpgradeStory
@@ -37,7 +39,7 @@ def old(
 
 
 @contextmanager
-def printed(story: Story) -> Iterator[None]:
+def printed(story: Story | Pipeline) -> Iterator[None]:
     try:
         yield
     finally:
@@ -53,6 +55,14 @@ def test_no_day_is_done_twice_lost_or_wrongly_green(redis: Redis, seed: int) -> 
         # The checks of the whole store would add much to the time of 2,000 seeds.
         if seed % 5 == 0:
             story.system.check_store()
+
+
+@pytest.mark.parametrize("seed", seeds("PIPELINE_SEEDS", 3))
+def test_a_pipeline_makes_each_period_once_from_its_newest_inputs(redis: Redis, seed: int) -> None:
+    pipeline = Pipeline(redis, seed)
+    with printed(pipeline):
+        pipeline.play()
+        pipeline.finish()
 
 
 @pytest.mark.parametrize("seed", seeds("UPGRADE_SEEDS", 4, 10, 192, 213, 289, 405, 420))
