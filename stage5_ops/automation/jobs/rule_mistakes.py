@@ -44,7 +44,7 @@ def input_mistakes(rule: Rule, leaders: Sequence[Rule]) -> Iterator[RuleMistake]
 def type_mistakes(job: Job, rule: Rule) -> Iterator[RuleMistake]:
     """Yield the parameters that would give the runs of a job periods of two lengths."""
     types = {job.params[name].kind: name for name in rule.days}
-    if len(types) > 1:
+    if rule.is_dated and len(types) > 1:
         english = (
             "params: {} and {} both change from run to run, but a job has only one period. "
             "Keep the shorter one, and let the command derive the other"

@@ -163,7 +163,7 @@ class Followers(Service):
         if record and end.made <= record.fields.get("seenInputs", -1):
             # A run has begun since that success.
             return ""
-        if (record and record.running) or updates.inputs().missing(rule, piece):
+        if (record and (record.running or record.waits_for)) or updates.inputs().missing(rule, piece):
             self._starts.wait_for_inputs(member, piece)
             return KEPT
         return self._start(member, revision, end, values, waiting=piece)

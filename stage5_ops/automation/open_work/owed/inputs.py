@@ -10,7 +10,7 @@ from common.features.schedules.stage5 import stored_calendars
 from common.store.tasks import TaskStore
 from stage5_ops.automation.open_work.model import InputState, WaitsFor
 from stage5_ops.automation.open_work.owed.expected import Expected, ExpectedWork, leader_days
-from stage5_ops.automation.open_work.owed.followers import covering_period, follower_piece, zone_of
+from stage5_ops.automation.open_work.owed.followers import covering_period, follower_piece, given_by_leader, zone_of
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import SETTLED, Record
 from stage5_ops.automation.open_work.rules.periods import DayCount, first_period_from, first_time_in, moved
@@ -43,6 +43,7 @@ class Inputs:
         self._expected = ExpectedWork(rule_of, stored_calendars(store.redis, store.keys))
         self._now = store.now()
         self._read: dict[tuple[str, date, date], list[Record]] = {}
+        self._fed: dict[tuple[str, str, str], Piece | None] = {}
         self._visited: dict[tuple[str, str], MissingInput | None] = {}
 
     def missing(self, rule: Rule, piece: Piece) -> MissingInput | None:
@@ -68,7 +69,7 @@ class Inputs:
 
     def _of_leader(self, rule: Rule, leader: Rule, piece: Piece) -> Iterator[MissingInput]:
         days = leader_days(rule, leader, date.fromisoformat(piece.period.day))
-        records = [record for record in self._records_of(leader, days) if _feeds(record.piece, rule, piece)]
+        records = [record for record in self._records_of(leader, days) if self._feeds(record.piece, rule, piece)]
         planned = self._records.planned(leader.job_id, [record.piece.work_id for record in records])
         if unfinished := [found for record in records if (found := _unfinished(record, planned))]:
             yield from unfinished
@@ -85,13 +86,24 @@ class Inputs:
             # With `once`, the follower can't repeat its work when the leader repeats a provisional success.
             is_too_early = record and record.fields.get("provisional") and rule.mode == "once" and time > self._now
             is_there = (record or (not time and label in labels) or label <= horizon) and not is_too_early
-            if not is_there and _feeds(wanted, rule, piece, any_values=not time):
+            if not is_there and self._feeds(wanted, rule, piece, any_values=not time):
                 lacks_any = True
                 yield self._not_begun(leader, expected)
         if not (lacks_any or any(record.status == "done" for record in settled)):
             yield MissingInput(
                 "closed" if labels else "not-started", leader.job_id, min(labels or [piece.period.label])
             )
+
+    def _feeds(self, of_leader: Piece, follower: Rule, piece: Piece, *, any_values: bool = False) -> bool:
+        """Return whether some work of a leader is an input of this piece."""
+        if not of_leader.period.label:
+            return False
+        given = given_by_leader(follower, of_leader.params)
+        key = (follower.job_id, covering_period(follower, of_leader.period), repr(given))
+        if key not in self._fed:
+            self._fed[key] = follower_piece(follower, of_leader)
+        fed = self._fed[key]
+        return fed is not None and (fed.period == piece.period if any_values else fed.work_id == piece.work_id)
 
     def _not_begun(self, leader: Rule, expected: Expected) -> MissingInput:
         """Return an input that has no run, and that nobody owes yet."""
@@ -122,17 +134,6 @@ class Inputs:
             last = moved(first_period_from(days[-1] + margin + timedelta(days=1), count), -1)
             self._read[key] = self._records.between(leader.job_id, first, last)
         return self._read[key]
-
-
-def _feeds(of_leader: Piece, follower: Rule, piece: Piece, *, any_values: bool = False) -> bool:
-    """Return whether some work of a leader is an input of this piece."""
-    if not (follower.inputs and of_leader.period.label):
-        return False
-    period = moved(covering_period(follower, of_leader.period), follower.inputs.offset)
-    if follower.days and period != piece.period.label:
-        return False
-    fed = follower_piece(follower, of_leader)
-    return fed is not None and (fed.period == piece.period if any_values else fed.work_id == piece.work_id)
 
 
 def _unfinished(record: Record, planned: set[str]) -> MissingInput | None:

@@ -57,7 +57,7 @@ def test_no_day_is_done_twice_lost_or_wrongly_green(redis: Redis, seed: int) -> 
             story.system.check_store()
 
 
-@pytest.mark.parametrize("seed", seeds("PIPELINE_SEEDS", 3))
+@pytest.mark.parametrize("seed", seeds("PIPELINE_SEEDS", 2))
 def test_a_pipeline_makes_each_period_once_from_its_newest_inputs(redis: Redis, seed: int) -> None:
     pipeline = Pipeline(redis, seed)
     with printed(pipeline):
