@@ -18,7 +18,7 @@ MADE = (
     "step-count.",
     *("repairs.state.", "repairs.item."),
     *("days.state.", "days.reason.", "days.why.", "work.rule-", "work.because-", "work.change-"),
-    *("work.superseded", "work.cancelled", "work.missed", "work.not-started", "work.unknown"),
+    *("work.superseded", "work.cancelled", "work.missed", "work.not-started", "work.outdated", "work.unknown"),
     "work.schedule-",
     *("repairs.group.", "repairs.now-", "work.paused"),
     *("home.runs-missing-", "home.problems-", "home.failing-", "home.behind-", "home.failed-"),
