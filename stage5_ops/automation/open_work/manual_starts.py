@@ -44,7 +44,7 @@ def state_as_step(store: TaskStore, piece: Piece) -> dict[str, object]:
     """
     records = RecordStore(store)
     day = piece.period.day
-    for user in _workflows_around(store, piece.job_id) if day else ():
+    for user in workflows_around(store, piece.job_id) if day else ():
         for record in records.between(user, day, day):
             if not _agree(record.piece, piece):
                 continue
@@ -56,7 +56,7 @@ def state_as_step(store: TaskStore, piece: Piece) -> dict[str, object]:
     return {}
 
 
-def _workflows_around(store: TaskStore, job_id: str) -> list[str]:
+def workflows_around(store: TaskStore, job_id: str) -> list[str]:
     """Return the jobs and schedules that run this job as a step, and don't follow it."""
     users = RecordStore(store).users(job_id)
     rules = [stored.rule for stored in RuleStore(store).read(users)] if users else []

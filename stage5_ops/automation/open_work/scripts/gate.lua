@@ -129,10 +129,16 @@ local function allow_again(job, work, seconds)
   redis.call('SET', permit_key(job, work), caller(), 'EX', seconds)
 end
 
+-- Returns whether an item of a backfill has the option `again` (stage5_ops/automation/repairs).
+local function is_for_repeat(ticket)
+  local id, position = string.match(ticket, '^(%S+) (%d+)$')
+  return string.find(hmget(space .. 'repair:' .. id, 'options:' .. position) or '', 'again', 1, true)
+end
+
 -- Returns whether a person has chosen to run this work nevertheless, and uses up that choice.
 local function is_chosen(found, ticket)
   if ticket then
-    return IS_DOUBT[found.state] or found.state == 'outdated'
+    return IS_DOUBT[found.state] or found.state == 'outdated' or found.state == 'done' and is_for_repeat(ticket)
   end
   local key = permit_key(found.job, found.work)
   return redis.call('GET', key) == caller() and redis.call('DEL', key) == 1
