@@ -4,13 +4,17 @@ No script may take over 100 ms, because Redis does nothing else meanwhile. Its S
 programs take from it, so this prints the best of several rounds. It also counts the scripts of work without a date. To
 compare those with an earlier version, copy this file into its checkout, and use `--rounds 0`.
 
+Last, it measures backfills and a plan by the processor time of this process and of Redis.
+
 python -m benchmarks.records [--days 400] [--regions 50] [--rounds 3]
 """
 
 import logging
+import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
@@ -39,6 +43,8 @@ from tests.support.servers import RedisProcess
 
 JOB = "pay"
 PARAMS = {"day": {"type": "date", "default": "today"}, "region": {}, "currency": {"default": "EUR"}}
+BACKFILLED_DAYS = 1000
+MISSED_DAYS = 14
 LOGGED_FROM = 20
 """Faster commands are not logged, in microseconds. No script is that fast."""
 
@@ -80,6 +86,24 @@ class Payout(Nights):
             works.close_pieces(JOB, [scheduled_piece(rule, each, yesterday) for each in rule.schedules], "paid", ANN)
         self.run_scheduler()
         self.list_open_work()
+
+    @property
+    def today(self) -> date:
+        return datetime.fromtimestamp(self.clock.time(), UTC).date()
+
+    def fail_and_run_manually(self) -> None:
+        """Let all regions miss some days, and do one region of each day with values that no schedule has."""
+        self.put_job({"jobId": JOB, "params": PARAMS, "task": {"content": "./pay"}})
+        self.list_open_work()
+        self.pause_for(MISSED_DAYS)
+        self.resume()
+        for days_ago in range(MISSED_DAYS):
+            self.run(JOB, day=str(self.today - timedelta(days_ago)), region="region-0", currency="USD")
+            self.finish_all()
+
+    def plan_regions(self, regions: int) -> None:
+        plan = StoreRepairs.on(self.service).plan_repair([JOB])
+        assert len(plan["runs"]) == (regions - 1) * MISSED_DAYS
 
     def pause_for(self, days: int) -> None:
         self.pauses.pause_jobs([JOB], "an audit", ANN)
@@ -173,6 +197,43 @@ def measure(redis: Redis, days: int, regions: int) -> dict[str, Slowest]:
     return slowest
 
 
+def measure_plans(redis: Redis, regions: int) -> dict[str, tuple[float, float]]:
+    """Return for each action its processor time, and the time of its slowest script, in ms."""
+    # An earlier version, whose scripts `count_scripts` can count, lacks this module.
+    from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
+
+    payout = Payout(redis, regions)
+    payout.fail_and_run_manually()
+    payout.nightly("load", params={"day": PARAMS["day"]})
+    payout.nightly("sync")
+    backfills = StoreBackfills.on(payout.service)
+    last = payout.today - timedelta(days=2)
+    first = last - timedelta(days=BACKFILLED_DAYS - 1)
+    days = f"{first}..{last}"
+    times = (f"{first}T00:00Z", f"{last}T23:59Z")
+    plan = backfills.plan_job_backfill("load", days)
+    assert plan
+    assert len(plan["runs"]) == BACKFILLED_DAYS
+    actions: dict[str, Callable[[], object]] = {
+        f"a repair plan for {regions} regions after manual runs": lambda: payout.plan_regions(regions),
+        "the plan of a backfill of 1,000 days": lambda: backfills.plan_job_backfill("load", days),
+        "its start": lambda: backfills.backfill_job("load", days, plan["planId"], ANN),
+        "1,000 times of a job with `last`": lambda: payout.service.backfill_schedule("sync", *times, ANN),
+    }
+    found = {}
+    for name, action in actions.items():
+        before = processor_seconds(redis)
+        slowest, _ = max(logged_scripts(redis, action))
+        found[name] = ((processor_seconds(redis) - before) * 1000, slowest)
+    return found
+
+
+def processor_seconds(redis: Redis) -> float:
+    """Return how much this process and Redis have used so far."""
+    used = redis.info("cpu")
+    return time.process_time() + float(used["used_cpu_user"]) + float(used["used_cpu_sys"])
+
+
 def count_scripts(redis: Redis) -> dict[str, int]:
     """Return how many scripts some work without a date takes, from its creation to its end."""
     nights = Nights(redis)
@@ -215,6 +276,19 @@ def main(days: int, regions: int, rounds: int) -> None:
     rows = [(name, f"{each.records:,}", each.script, f"{each.ms:.1f} ms") for name, each in best.items()]
     if rows:
         print_table(("action", "records", "slowest script", "time"), rows, elastic=[])
+        print_plans(regions, rounds)
+
+
+def print_plans(regions: int, rounds: int) -> None:
+    results = defaultdict(list)
+    for _ in range(rounds):
+        with own_redis() as redis:
+            for name, times in measure_plans(redis, regions).items():
+                results[name].append(times)
+    rows = [
+        (name, *(f"{min(column):.0f} ms" for column in zip(*found, strict=True))) for name, found in results.items()
+    ]
+    print_table(("action", "processor time", "slowest script"), rows, elastic=[])
 
 
 if __name__ == "__main__":

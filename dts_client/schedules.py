@@ -72,8 +72,8 @@ class Schedules:
     def plan_backfill(self, schedule_id: str, first: Time, last: Time) -> Document:
         """Return what `backfill_schedule` would do, and start nothing (stage 5).
 
-        Each of its `times` has the `action` run, repeat or skip. The last two come with a `reason`.
-        Its `warnings` name the times whose runs have failed.
+        Each of its `times` has the `action` run or skip. The latter comes with a `reason`.
+        Its `warnings` name the failed runs that it would not repeat.
         """
         return self._http.ask("POST", f"{item_path(PATH, schedule_id)}/backfill/plan", _period(first, last))
 

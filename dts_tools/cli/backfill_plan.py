@@ -17,12 +17,6 @@ def read_plan(connection: TaskConnection, schedule_id: str, first: str, last: st
         return None
 
 
-def skipped_ids(connection: TaskConnection, schedule_id: str, first: str, last: str) -> set[str]:
-    """Return the ids of the runs that a backfill of this period would skip."""
-    plan = read_plan(connection, schedule_id, first, last) or {"times": []}
-    return {time["runId"] for time in plan["times"] if time["action"] == "skip"}
-
-
 def why_skipped(schedule_id: str, first: str, last: str, connection: TaskConnection, run_id: str) -> str:
     """Return why the gate skips a run of this period now, or ''."""
     plan = read_plan(connection, schedule_id, first, last) or {"times": []}
@@ -32,8 +26,8 @@ def why_skipped(schedule_id: str, first: str, last: str, connection: TaskConnect
 def print_plan(plan: Document) -> None:
     """Print a row for each missing time, and the warnings about the others."""
     if times := plan["times"]:
-        rows = ((time["local"], time["action"], time["reason"]) for time in times)
-        print_table(("time", "action", "reason"), rows)
+        rows = ((time["local"], time["action"], time["reason"], time.get("period", "")) for time in times)
+        print_table(("time", "action", "reason", "works on"), rows)
     for warning in plan["warnings"]:
         print_note(f"Warning: {warning}.")
     print_note("This was a dry run, so nothing was started." if times or plan["warnings"] else "No runs are missing.")

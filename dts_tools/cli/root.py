@@ -42,6 +42,7 @@ SECTIONS = {
         "wait",
         "cancel",
         "retry",
+        "backfill",
         "approve",
         "reject",
         "artifacts",

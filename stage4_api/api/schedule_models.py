@@ -220,4 +220,6 @@ class Filled(ApiModel):
     task_ids: list[TaskId] | None = None
     workflow_ids: list[WorkflowId] | None = None
     warnings: list[str] | None = None
-    """Which runs of the period stay undone, and which new runs repeat work that is done."""
+    """Which runs of the period stay undone, and which times are skipped."""
+    repair_id: str | None = None
+    """If the days of its job count: the repair that starts the runs."""

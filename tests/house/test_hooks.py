@@ -37,9 +37,10 @@ from stage5_ops.automation.pause_records.texts import lost_pause_warnings
 from stage5_ops.automation.pauses.decision import decide_with_pauses
 from stage5_ops.automation.pauses.schedules import SchedulePauses
 from stage5_ops.automation.pauses.warnings import schedule_warnings
-from stage5_ops.automation.reruns.backfills import backfill_warnings, check_run_now
+from stage5_ops.automation.repairs.backfills.schedules import backfill_schedule
 from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.automation.reruns.retries import retry_tasks
+from stage5_ops.automation.reruns.run_now import check_run_now
 from stage5_ops.automation.untrusted_work import refuse_if_no_agent_accepts, sandbox_warnings_by_id
 from stage5_ops.history.archive.command_store import command_store
 from stage5_ops.history.archive.history_records import open_records
@@ -75,7 +76,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
-        _loaded(schedules.BACKFILL_WARNINGS, backfill_warnings),
+        _loaded(schedules.BACKFILL, backfill_schedule),
         _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
         _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),
         _loaded(schedules.PAUSES, SchedulePauses),

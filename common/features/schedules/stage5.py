@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cache
-from typing import Any, Literal, Protocol
+from typing import Any, Literal, NamedTuple, Protocol
 
 from redis import Redis
 
@@ -23,6 +23,17 @@ from common.store.tasks import TaskStore
 
 CalendarLookup = Callable[[str], WorkingDays]
 """Returns the calendar with a name. Raises InvalidSchedule if it is missing or damaged, and Unavailable."""
+
+
+class Backfilled(NamedTuple):
+    """What stage 5 has made of the times of a backfill."""
+
+    turns: Sequence[PendingRun]
+    """The times that the schedule has to start itself."""
+    warnings: list[str]
+    run_ids: Sequence[str] = ()
+    """The runs that a repair starts instead."""
+    repair_id: str = ""
 
 
 class Jobs(Protocol):
@@ -72,12 +83,12 @@ WITH_PIECE = Hook[Callable[[TaskStore, Schedule, str, PendingRun, Any], Any]](
 _READ_CALENDAR = Hook[Callable[[Redis, Keys, str], WorkingDays]](
     "stage5_ops.automation.calendars.working_days:read_calendar"
 )
-BACKFILL_WARNINGS = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRun], Sequence[PendingRun]], list[str]]](
-    "stage5_ops.automation.reruns.backfills:backfill_warnings"
+BACKFILL = Hook[Callable[[TaskStore, StoredSchedule, Sequence[PendingRun], Sequence[PendingRun], str], Backfilled]](
+    "stage5_ops.automation.repairs.backfills.schedules:backfill_schedule"
 )
-"""Given all times of a period and the missing ones, says which stay undone and which were done by other runs."""
+"""Takes all times of a period, the missing ones, and who asks. Starts a plan if the days of their job count."""
 CHECK_RUN_NOW = Hook[Callable[[TaskStore, StoredSchedule, PendingRun], None]](
-    "stage5_ops.automation.reruns.backfills:check_run_now"
+    "stage5_ops.automation.reruns.run_now:check_run_now"
 )
 """Raises AlreadyDone if the schedule would only skip this run."""
 DECIDE_WITH_PAUSES = Hook[Callable[[Schedule, str, ScheduleState, float], Decision]](

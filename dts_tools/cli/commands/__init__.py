@@ -12,6 +12,7 @@ COMMANDS = {
     "trace": "dts_tools.cli.commands.trace:trace",
     "cancel": "dts_tools.cli.commands.cancel:cancel",
     "retry": "dts_tools.cli.commands.retry:retry",
+    "backfill": "dts_tools.cli.commands.backfill:backfill",
     "schedule": "dts_tools.cli.commands.schedule:schedule",
     "workflow": "dts_tools.cli.commands.workflow:workflow",
     "dlq": "dts_tools.cli.commands.dead_letters:dlq",

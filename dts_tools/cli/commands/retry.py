@@ -48,7 +48,16 @@ def _one_machine(_ctx: click.Context, _option: click.Parameter, machines: tuple[
 @click.option(
     "--also",
     type=click.Choice(
-        ["cancelled", "missed", "not-started", "schedule-changed", "schedule-paused", "superseded", "unknown"]
+        [
+            "cancelled",
+            "missed",
+            "not-started",
+            "outdated",
+            "schedule-changed",
+            "schedule-paused",
+            "superseded",
+            "unknown",
+        ]
     ),
     multiple=True,
     help="With --open: also run the days that are not done for this reason. Repeatable.",

@@ -99,12 +99,13 @@ I56 = Invariant("I56", "work is done only if the newest run that began has succe
 I57 = Invariant("I57", "with once, the work of a run that was interrupted is unknown")
 I58 = Invariant("I58", "the lists and indexes of work agree with its records and runs")
 I59 = Invariant("I59", "the work of a follower is not done if one of its inputs has succeeded since its run began")
+I60 = Invariant("I60", "a repair or backfill holds back the followers of some work only while that work waits in it")
 
 INVARIANTS = (
     *(I1, I2, I3, I4, I5, I6, I7, I8, I9, I10, I11, I12),
     *(I13, I14, I15, I16, I17, I18, I19, I20, I21, I22, I23, I24),
     *(I25, I26, I27, I28, I29, I30, I31, I32, I33, I34, I35, I36, I37, I38, I39, I40, I41, I42, I43, I44),
-    *(I45, I46, I47, I48, I49, I50, I51, I52, I53, I54, I55, I56, I57, I58, I59),
+    *(I45, I46, I47, I48, I49, I50, I51, I52, I53, I54, I55, I56, I57, I58, I59, I60),
 )
 """All invariants, in the order of the report."""
 

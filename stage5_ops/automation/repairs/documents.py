@@ -31,6 +31,8 @@ class RepairWork(TypedDict):
     """The number of that run."""
     runName: NotRequired[str | None]
     """Its name, if that is known. A run from before a renaming has that of the former job."""
+    period: NotRequired[str]
+    """In a backfill: the hour, day or month that it works on."""
 
 
 class PlannedWork(RepairWork):

@@ -149,5 +149,5 @@ def _held_by(progress: Progress, code: str, subject: str = "") -> Progress:
 def _is_undone(progress: Progress) -> bool:
     """Return whether the work of an ended item is still owed. After a change, each item gives that reason itself."""
     if progress.reason:
-        return progress.reason["code"] not in ("settled", "changed")
+        return progress.reason["code"] not in ("settled", "changed", "work-changed", "blocked")
     return progress.state == "failed"

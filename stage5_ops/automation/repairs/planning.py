@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
-from typing import cast
+from typing import NamedTuple, cast
 
 from common.domain.errors import InvalidJob
 from common.features.stage5.teams.names import Names
@@ -11,10 +11,11 @@ from common.features.stage5.teams.scope import in_scope, scope
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.jobs.chains import Chains, Params
+from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice, unknown_cause
 from stage5_ops.automation.open_work.record_store import WorkKey
-from stage5_ops.automation.open_work.rules.pieces import Moment, piece_of
+from stage5_ops.automation.open_work.records import Record
+from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.automation.pause_records.store import PauseStore
 from stage5_ops.automation.repairs.causes import read_origins
 from stage5_ops.automation.repairs.documents import (
@@ -27,16 +28,27 @@ from stage5_ops.automation.repairs.documents import (
 )
 from stage5_ops.automation.repairs.index_store import Entry, WorkIndex, key_of
 from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
+from stage5_ops.automation.repairs.plan_followers import fed_pieces, followers_of, notes_on_days
 from stage5_ops.automation.repairs.reasons import reason
-from stage5_ops.automation.repairs.store import CHOSEN, NO_FOLLOWERS, Item, RepairStore
+from stage5_ops.automation.repairs.store import AGAIN, CHOSEN, NO_FOLLOWERS, Item, RepairStore
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.schedules import has_own_pause
 
 MOST_ITEMS = 1000
 _REASONS_IN_LIST = {
     "schedule-paused": ("schedule-paused", "unknown"),
-    "undone": ("cancelled", "missed", "not-started", "schedule-changed", "unknown"),
+    "undone": ("cancelled", "missed", "not-started", "schedule-changed", "outdated", "unknown"),
 }
+
+
+class Wanted(NamedTuple):
+    """Work that a backfill asks for."""
+
+    record: Record
+    """It need not be stored. It has a run only if that may be retried."""
+    decided_at: str
+    """See `Item.failed_at`."""
+    is_repeat: bool
 
 
 class Planner:
@@ -95,6 +107,19 @@ class Planner:
         origins = read_origins(self._store, wanted.values())
         return WorkList(plan=self._filled(plan, wanted, followers=followers), origins=origins)
 
+    def plan_pieces(self, wanted: Sequence[Wanted], *, followers: bool) -> tuple[RepairPlan, list[Item]]:
+        """Plan the work of a backfill in this order. Returns the plan, and the items of its runs."""
+        records = {(each.record.piece.job_id, each.record.piece.work_id): each.record for each in wanted}
+        works = {key: self._work.open_work(record) for key, record in records.items()}
+        items = []
+        for each, work in zip(wanted, works.values(), strict=True):
+            item = self._item(work, followers=followers)
+            options = {AGAIN: each.is_repeat, NO_FOLLOWERS: not followers}
+            chosen = [option for option, applies in options.items() if applies]
+            items.append(replace(item, failed_at=each.decided_at, piece=each.record.piece.document(), options=chosen))
+        plan = _empty_plan()
+        return plan, self._add_all(items, works, records, plan)
+
     def _entries(self, jobs: Sequence[str], runs: Sequence[RunRef]) -> list[Entry]:
         """Return the work of these jobs; with neither jobs nor runs, all of it. Raises InvalidJob."""
         own = set(Names(self._store, scope()).among(jobs))
@@ -133,7 +158,8 @@ class Planner:
     def _filled(self, plan: RepairPlan, wanted: Mapping[WorkKey, OpenWork], *, followers: bool) -> RepairPlan:
         items = sorted((self._item(work, followers=followers) for work in wanted.values()), key=lambda item: item.order)
         plan["more"] += len(items[MOST_ITEMS:])
-        self._add_all(items[:MOST_ITEMS], wanted, plan)
+        items = items[:MOST_ITEMS]
+        self._add_all(items, wanted, self._work.records([(item.job_id, item.work_id) for item in items]), plan)
         plan["runs"].sort(key=lambda work: work["plannedAt"] or "")
         return plan
 
@@ -196,9 +222,16 @@ class Planner:
             options=[option for option, applies in options.items() if applies],
         )
 
-    def _add_all(self, items: Sequence[Item], works: Mapping[WorkKey, OpenWork], plan: RepairPlan) -> None:
+    def _add_all(
+        self,
+        items: Sequence[Item],
+        works: Mapping[WorkKey, OpenWork],
+        records: Mapping[WorkKey, Record],
+        plan: RepairPlan,
+    ) -> list[Item]:
+        """Add each item to the runs of a plan, or to its left-out work. Returns those that will run."""
         methods = Methods(self._store, self._chains, items)
-        records = self._work.records([(item.job_id, item.work_id) for item in items])
+        planned = []
         # Leaders are judged first, because they can start the work of their followers.
         for item in sorted(items, key=lambda item: len(item.leaders)):
             key = (item.job_id, item.work_id)
@@ -215,8 +248,10 @@ class Planner:
                     {**work_document(item), "reason": method.refusal, "choice": None, "notes": notes}
                 )
             else:
-                notes = [*_doubts(work), *method.notes]
-                plan["runs"].append(self._planned(replace(item, as_new_run=method.as_new_run), notes))
+                doubts = () if item.piece else _doubts(work)
+                planned.append(replace(item, as_new_run=method.as_new_run))
+                plan["runs"].append(self._planned(planned[-1], records[key].piece, [*doubts, *method.notes]))
+        return planned
 
     def _obstacle(self, item: Item, work: OpenWork) -> RepairReason | None:
         key = (item.job_id, item.work_id)
@@ -235,17 +270,14 @@ class Planner:
             return reason("partly-done", other)
         return reason("in-repair", self._in_repairs[key]) if key in self._in_repairs else None
 
-    def _planned(self, item: Item, notes: Sequence[str]) -> PlannedWork:
+    def _planned(self, item: Item, piece: Piece, notes: Sequence[str]) -> PlannedWork:
         """Return work that will run, and note the work of its followers as started."""
-        followers = self._followers(item)
+        followers = followers_of(self._chains, item)
         paused = self._paused.keys() & followers
         starting = [job_id for job_id in followers if paused.isdisjoint([job_id, *self._chains.leaders(job_id)])]
-        for job_id, params in self._follower_values(item).items():
-            rule = self._work.rule(job_id)
-            moment = Moment(self._chains.now, rule.zone_for(params), to_seconds(item.planned_at))
-            if job_id in starting and (piece := piece_of(rule, params, moment)):
-                self._started_by[job_id, piece.work_id] = item.job_id
-        notes = [*notes, *self._other_notes(item)]
+        fed = fed_pieces(self._work.rule, piece, starting)
+        self._started_by |= {(each.job_id, each.work_id): item.job_id for each in fed}
+        notes = [*notes, *notes_on_days(self._work.rule, fed), *self._other_notes(item)]
         return {**work_document(item), "key": item.key, "followers": starting, "notes": notes}
 
     @cached_property
@@ -260,29 +292,7 @@ class Planner:
                     waiting[item.job_id, item.work_id] = repair.repair_id
         return waiting
 
-    def _followers(self, item: Item) -> list[str]:
-        """Return the jobs that will follow. A retried run does not get the followers that were added later."""
-        followers = []
-        for job_id in item.followers:
-            job = self._chains.job(job_id)
-            leader = self._chains.leaders(job_id)[0]
-            is_newer = job and not item.as_new_run and job.created_at > item.failed_at
-            if leader in followers or (leader == item.job_id and not is_newer):
-                followers.append(job_id)
-        return followers
-
-    def _follower_values(self, item: Item) -> dict[str, Params]:
-        """Return the values of its followers, as far as they are known now."""
-        found = self._chains.followers([item.job_id], item.params, never_ran=item.never_ran, only=item.followers)
-        return {job_id: params for job_id, params in found if params is not None}
-
     def _other_notes(self, item: Item) -> Iterator[str]:
-        # A follower's own `today` or `yesterday` counts from the repair, and not from the day that is repaired.
-        english = "Its follower {} gets {}, which this run does not pass on. Check that this is the right day."
-        for job_id, params in self._follower_values(item).items():
-            for name in self._work.rule(job_id).days:
-                if (day := params.get(name)) and day not in item.params.values():
-                    yield phrase("repairs.other-day", english, job_id, f"{name}={day}")
         job = self._chains.job(item.job_id)
         if job and job.summary.get("approval"):
             yield phrase("repairs.approval", "Its job has an approval, so it may wait for one.")
@@ -297,16 +307,19 @@ class Planner:
 
 def work_document(item: Item) -> RepairWork:
     """Return what plans and repairs show of all their work."""
-    return RepairWork(
+    work = RepairWork(
         jobId=item.job_id,
         workId=item.work_id,
-        leftOutByPause=item.never_ran and not item.run and CHOSEN not in item.options,
+        leftOutByPause=item.never_ran and not (item.run or item.piece or CHOSEN in item.options),
         params=item.params,
         plannedAt=item.planned_at or None,
         run=RunRef.parse(item.run).document() if item.run else None,
         number=item.number or None,
         runName=item.run_name or None,
     )
+    if item.piece:
+        work["period"] = item.piece["period"]
+    return work
 
 
 def _empty_plan(left_out: Iterable[LeftOutWork] = ()) -> RepairPlan:

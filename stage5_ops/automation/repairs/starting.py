@@ -27,7 +27,7 @@ from stage5_ops.automation.open_work.starts import scheduled_start, with_piece
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.repairs.changed_steps import from_failed_steps
 from stage5_ops.automation.repairs.first_runs import prepare_first_run
-from stage5_ops.automation.repairs.store import CHOSEN, Item
+from stage5_ops.automation.repairs.store import AGAIN, CHOSEN, Item
 from stage5_ops.base.runs import RunRef
 
 INTERRUPTED = (Reason.TIMEOUT, Reason.AGENT_LOST, Reason.AGENT_STOPPED, Reason.FENCED)
@@ -40,9 +40,11 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
     record = work.records([(item.job_id, item.work_id)]).get((item.job_id, item.work_id))
     if not record:
         return Answer.FENCED
-    if record.other_success and CHOSEN not in item.options:
+    if record.other_success and {CHOSEN, AGAIN}.isdisjoint(item.options):
         # The scripts see only the work's own record.
         raise InvalidJob(unknown_cause(work.open_work(record)))
+    if item.piece and item.never_ran:
+        record = replace(record, fields={**record.fields, **item.piece})
     # A replaced revision gets secrets only if an admin retries that one run by its id.
     with acting_as(admin=False):
         if item.never_ran or (item.as_new_run and not _has_stored_run(store, item)):

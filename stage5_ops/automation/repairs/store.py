@@ -19,7 +19,9 @@ from stage5_ops.automation.repairs.keys import ALL, RUNNING
 from stage5_ops.base.runs import RunRef
 
 UNFINISHED = ("waiting", "running")
-CHOSEN, NO_FOLLOWERS = "chosen", "no-followers"
+CHOSEN = "chosen"
+NO_FOLLOWERS = "no-followers"
+AGAIN = "again"
 ITEMS_PER_SCRIPT = 100
 UNSTARTED_LIFETIME = 600
 """Seconds until the items of a repair are deleted, if their writer has died before it could start them."""
@@ -27,11 +29,12 @@ UNSTARTED_LIFETIME = 600
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """Open work as the plan has shown it. It never changes."""
+    """Work as the plan has shown it. It never changes."""
 
     job_id: str
     work_id: str
     failed_at: str
+    """When its record was decided. In a backfill, it is empty for work that has never run."""
     revision: int
     """That of the job; 0 for a schedule without one."""
     as_new_run: bool
@@ -50,7 +53,9 @@ class Item:
     """The jobs that its job follows, the nearest first."""
     followers: Sequence[str] = ()
     options: Sequence[str] = ()
-    """CHOSEN if only a person's choice lets it run, and NO_FOLLOWERS."""
+    """CHOSEN if only a person's choice lets it run, AGAIN if it repeats work, and NO_FOLLOWERS."""
+    piece: dict[str, Any] | None = None
+    """In a backfill: the `Piece.document` of its work, which may have no record yet."""
 
     @classmethod
     def of(cls, work: OpenWork, revision: int) -> Self:
@@ -168,6 +173,11 @@ _SUMMARY_FIELDS = (
 )
 
 
+def digest_of(items: Sequence[Item]) -> str:
+    """Return a text that is equal for plans which run the same work in the same way."""
+    return sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
+
+
 class RepairStore:
     """Thread-safe; raises Unavailable. Repeating a call is safe."""
 
@@ -207,6 +217,13 @@ class RepairStore:
             ids = sorted(map(str, self._redis.hvals(self._space + RUNNING)))
         return list(filter(None, map(self.summary, ids)))
 
+    def running_with(self, digest: str) -> StoredRepair | None:
+        """Return the repair whose items have this `digest_of`, unless it has ended or was stopped."""
+        with redis_errors():
+            repair_id = self._redis.hget(self._space + RUNNING, digest)
+        stored = self.get(str(repair_id)) if repair_id else None
+        return stored if stored and not stored.stopped_by else None
+
     def put(self, repair_id: str, items: Sequence[Item], by: str, pace: Pace, token_created_at: str) -> str:
         """Store a repair and return its id, or else the id of a running one with the same work."""
         for batch in batches(list(enumerate(items)), ITEMS_PER_SCRIPT):
@@ -218,8 +235,7 @@ class RepairStore:
             StoredRepair.at_once.name: str(pace.at_once),
             StoredRepair.token_created_at.name: token_created_at,
         }
-        digest = sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
-        arguments = [repair_id, digest, json.dumps(fields)]
+        arguments = [repair_id, digest_of(items), json.dumps(fields)]
         stored_id = str(self._writes.call("put_repair", by, self._keys(repair_id), arguments))
         self.take_items(stored_id)
         return stored_id

@@ -1,1 +1,1 @@
-"""The ways in which a person runs a job again: a retry, a backfill, and a new run from a step."""
+"""The ways in which a person runs a job again: a retry, and a new run from a step."""

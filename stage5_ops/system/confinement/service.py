@@ -27,7 +27,7 @@ from stage5_ops.system.runners.service import RunnerService
 NOTHING = "-"
 """An id that nothing can have. It replaces each foreign id, so that the operation answers as for a missing thing."""
 _BY_ID = (From.TASK, From.WORKFLOW, From.NAME, From.AGENT)
-_STARTS = ("run_job", "run_schedule", "backfill_schedule")
+_STARTS = ("run_job", "run_schedule", "backfill_schedule", "backfill_job")
 """The operations by id that start new work, which must be in the chosen project."""
 
 

@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import groupby
+from typing import Any
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -13,8 +14,9 @@ from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import load_zone, to_utc, with_zone
 from common.service.store_service import StoreService
-from stage5_ops.automation.reruns.backfill_plan import PlannedTime
-from stage5_ops.automation.reruns.operations import StoreRetries
+from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.repairs.backfills.documents import PlannedTime
+from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.schedules import id_of, unknown
 
@@ -27,6 +29,8 @@ def show_backfill(visit: PageRequest) -> Response:
     schedule = visit.context.service.schedule(id_of(visit))
     if schedule is None:
         raise unknown(id_of(visit))
+    if job_id := _job_with_days(visit, schedule):
+        return visit.then(f"/jobs/{job_id}/backfill")
     zone = schedule.get("timezone", "UTC")
     shown = {"live": False, "schedule": schedule, "zone": zone}
     period = _period(request.args)
@@ -68,6 +72,13 @@ def backfill(visit: PageRequest) -> Response:
     return visit.then(f"/schedules/{schedule_id}", done)
 
 
+def _job_with_days(visit: PageRequest, schedule: Mapping[str, Any]) -> str:
+    """Return the job of a schedule if its days count, or ''. People think of those days, and not of the times."""
+    job_id = schedule.get("job", "")
+    rule = StoreOpenWork.on(visit.context.service).repair_rule(job_id) if job_id else None
+    return str(job_id) if rule and rule["repair"] == "all" else ""
+
+
 def _stretches(times: Times) -> list[list[str]]:
     """Split the times at those that are skipped, because a backfill takes a whole period."""
     groups = groupby(times, key=lambda time: time["action"])
@@ -94,7 +105,7 @@ def _end_of(minute: str) -> str:
 
 
 def _missing(visit: PageRequest, first: str, last: str) -> Times:
-    plan = StoreRetries.on(visit.context.service).plan_backfill(id_of(visit), first, last)
+    plan = StoreBackfills.on(visit.context.service).plan_backfill(id_of(visit), first, last)
     if plan is None:
         raise unknown(id_of(visit))
     return plan["times"]

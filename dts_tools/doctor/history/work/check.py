@@ -14,6 +14,7 @@ from dts_tools.doctor.history.work.indexes import check_indexes
 from dts_tools.doctor.history.work.inputs import check_inputs
 from dts_tools.doctor.history.work.outcomes import check_decisions, check_failures
 from dts_tools.doctor.history.work.passed_periods import check_passed_periods
+from dts_tools.doctor.history.work.plans import check_planned_work
 from dts_tools.doctor.history.work.repeats import check_repeats
 from dts_tools.doctor.history.work.stored_work import StoredWork, read_owner_ids, read_work
 from dts_tools.doctor.history.work.work_runs import WorkRun, read_named_runs, read_runs
@@ -45,6 +46,7 @@ def _check_job(redis: Redis, keys: Keys, job_id: str, clock_jumped: float) -> It
         yield from check_repeats(work, runs)
         yield from check_decisions(work, runs)
         yield from check_inputs(work, redis, keys)
+        yield from check_planned_work(job_id, redis, keys)
         yield from check_passed_periods(work, redis, keys)
 
 

@@ -12,6 +12,7 @@ local function read_item(ticket)
   local id, position = string.match(ticket, '^(%S+) (%d+)$')
   local key = space .. 'repair:' .. id
   local item = decoded(hmget(key, 'item:' .. position))
+  item.piece = type(item.piece) == 'table' and item.piece or nil -- Only the items of backfills have one.
   item.options = {}
   for option in string.gmatch(hmget(key, 'options:' .. position) or '', '%S+') do
     item.options[option] = true
@@ -32,6 +33,9 @@ local function set_progress(item, progress)
   if old ~= new and item.position < tonumber(hmget(item.key, 'taken') or 0) then
     redis.call('HINCRBY', item.key, 'count:' .. old, -1)
     redis.call('HINCRBY', item.key, 'count:' .. new, 1)
+  end
+  if old == 'waiting' and new ~= old then
+    Records.set_planned(item.job_id, item.work_id, false)
   end
 end
 
@@ -117,6 +121,18 @@ local function manual_run_for(record)
   end
 end
 
+-- Returns whether a record is no longer what the plan has shown. Work that has never run has no `failed_at`.
+local function has_changed(item, record)
+  if item.failed_at ~= '' then
+    return record.decidedAt ~= item.failed_at
+  end
+  return record.run or Records.MAY_BE_DONE[record.state] and not (record.isForgotten and item.options.again)
+end
+
+local function is_meant_repeat(item, record)
+  return item.options.again and record.state == 'done' and not has_changed(item, record)
+end
+
 -- Returns the code of the reason why an item can't start now (reasons.py), and whom that is about. Nothing if it can.
 local function obstacle(ticket)
   local item = read_item(ticket)
@@ -127,7 +143,9 @@ local function obstacle(ticket)
   if not record then
     -- Other keys have given it another id.
     return 'changed'
-  elseif not Records.is_open(record) then
+  elseif record.isBlocked then
+    return 'blocked'
+  elseif not (Records.is_open(record) or is_meant_repeat(item, record)) then
     return 'settled'
   end
   local running = Records.running(item.job_id, item.work_id)[1]
@@ -137,8 +155,8 @@ local function obstacle(ticket)
     return 'busy', title_of(running)
   elseif record.supersededBy and not item.options.chosen then
     return 'overtaken', Records.title_of(item.job_id, record.supersededBy)
-  elseif record.decidedAt ~= item.failed_at then
-    return 'failed-again'
+  elseif has_changed(item, record) then
+    return item.piece and record.state ~= 'failed' and 'work-changed' or 'failed-again'
   elseif item.revision > 0 and tonumber(hmget(space .. 'job:' .. item.job_id, 'revision') or 0) ~= item.revision then
     return 'changed'
   end

@@ -199,14 +199,23 @@ def test_each_way_to_repeat_a_day_asks_first(nights: Nights, browser: Browser) -
 
 
 def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: Browser) -> None:
-    path = "/schedules/pay/backfill"
-    listing = f"{path}?from={MONDAY}&until={WEDNESDAY}"
-    outdated = browser.get(listing).text
+    path = "/jobs/pay/backfill"
+    assert "not the times at which it runs" in browser.followed(browser.get("/schedules/pay/backfill")).text
+    outdated = browser.get(f"{path}?from={MONDAY}&until={WEDNESDAY}").text
     nights.finish(nights.run("pay", day=TUESDAY))
     page = browser.followed(browser.post(path, **hidden(outdated))).text
-    assert "pay#1 has done this work" in page
-    assert "Runs created: 2." in browser.followed_to_end(browser.post(path, **hidden(page))).text
+    assert ("Missing runs: 2" in page, "done by pay#1" in page) == (True, True)
+    assert "Repair under way" in browser.followed_to_end(browser.post(path, **hidden(page))).text
+    Repairer(nights.store).step()
     assert nights.ready() == ["pay.20260601T020000Z"]
+
+
+def test_a_backfill_counts_a_day_of_which_only_one_step_is_done(nights: Nights, browser: Browser) -> None:
+    steps = {"pay": {"job": "pay"}, "send": {"content": "./send", "needs": ["pay"]}}
+    nights.put_job({"jobId": "night", "workflow": {"tasks": steps}, "schedule": {"cron": "0 3 * * *"}})
+    nights.finish(nights.run("pay", day=MONDAY))
+    assert "Missing runs: 1" in browser.get(f"/jobs/night/backfill?from={MONDAY}").text
+    assert browser.get("/jobs/night/backfill?from=soon").status == 400
 
 
 def test_a_job_whose_work_is_closed_is_not_failing(nights: Nights, browser: Browser) -> None:

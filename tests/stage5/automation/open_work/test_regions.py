@@ -87,8 +87,6 @@ def test_a_schedule_does_not_show_the_missing_runs_of_its_job_as_its_own(nights:
     nights.fail("pay", MONDAY)
     page = browser.get("/schedules/us").text
     assert ("pay · 1 missing" in page.partition("</h1>")[0], 'id="close"' in page) == (True, False)
-    backfill = browser.get("/schedules/us/backfill").text
-    assert re.findall(r'class="(?:button )?main"(?: id="(\w+)")?', backfill) == ["repair"]
 
 
 def test_a_mistyped_address_of_the_table_blames_no_job(browser: Browser) -> None:

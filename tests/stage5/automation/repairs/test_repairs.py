@@ -16,7 +16,6 @@ from stage5_ops.automation.repairs.services import Repairer
 from stage5_ops.automation.repairs.starting import start_item
 from stage5_ops.automation.repairs.store import RepairStore
 from tests.stage5.access.trust.office import KEY, MENDED, PLAIN, SHIP
-from tests.stage5.automation.jobs.random_runs.clock import DAY
 from tests.stage5.automation.repairs.morning import DATED, Morning
 from tests.stage5.automation.repairs.morning import morning as morning  # noqa: PLC0414
 from tests.stage5.console.conftest import BOOT
@@ -287,13 +286,12 @@ def test_a_run_from_a_step_warns_of_the_items_that_it_repeats(morning: Morning) 
     assert plan["warnings"][0].startswith("parts of pay have succeeded")
 
 
-def test_the_plan_names_the_day_of_a_follower_that_counts_by_itself(morning: Morning) -> None:
-    morning.daily("pay")
+def test_the_plan_names_a_follower_that_takes_its_day_from_the_clock(morning: Morning) -> None:
     morning.put("root", "jobs/mail", task=PLAIN, params=DATED, after={"job": "pay"})
+    morning.put("root", "jobs/tidy", task=PLAIN, params=DATED, after={"job": "mail", "when": "always"})
     morning.bad_nights(1)
-    assert morning.plan()["runs"][0]["notes"] == []
-    morning.clock.advance(DAY)
-    assert "Its follower mail gets day=" in morning.plan()["runs"][0]["notes"][0]
+    (note,) = morning.plan()["runs"][0]["notes"]
+    assert note.startswith("Its follower tidy takes day from the clock")
 
 
 def test_a_follower_gets_each_day_once_it_is_passed_on(morning: Morning) -> None:

@@ -92,6 +92,8 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
         known |= {"run_ids": [ids["task"] + ids["workflow"]], "all_reasons": [True]}
     if operation.name in ("pauses", "pause_jobs", "resume_jobs", "pause_selection", "pause_with_warnings"):
         known |= {"job": ids["job"], "jobs": [ids["job"]], "reason": ["upgrade"], "pause_id": [""]}
+    if operation.name in ("plan_job_backfill", "backfill_job"):
+        known |= {"days": ["2026-01-01"], "plan_id": ["a"]}
     if operation.name == "work_to_close":
         known |= {"keys": [[f"{job}/d0" for job in ids["job"]]]}
     if operation.name.startswith("day_"):

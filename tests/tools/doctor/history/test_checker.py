@@ -210,8 +210,8 @@ def test_there_is_a_bad_history_for_each_invariant() -> None:
     # Those for I50 are in tests/stage5/automation/jobs/flows/test_handlers.py.
     # Those for I51 are in tests/stage5/automation/rates/test_history_check.py.
     # Those for I53 are in test_pauses.py, and for I52 and I54 to I58 in test_work.py.
-    # Those for I59 are in tests/stage5/automation/ledger/examples/test_inputs.py.
-    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 60))}
+    # Those for I59 and I60 are in tests/stage5/automation/ledger/examples.
+    elsewhere = {"I16", "I17", *(f"I{number}" for number in range(19, 61))}
     assert shown | elsewhere == {invariant.name for invariant in INVARIANTS}
 
 
