@@ -29,7 +29,7 @@ def day_mistakes(job: Job, definitions: Definitions) -> Iterator[Mistake]:
             "listed. Give {0} a parameter with `type: date` and `default: today`, "
             "and pass it on with `day: {{from: day}}`"
         )
-        yield Advice(("after",), "", phrase("follower.no-day", english, job.after.job))
+        yield Advice(("after",), "", phrase("follower.no-day", english, job.after.jobs[0]))
     for day in _days_in_utc(job, job.after.params if job.after else {}, definitions):
         english = "{} is counted in UTC, but in {} for the job {}, so their days can differ. {}"
         why = phrase("follower.day-in-utc", english, day["word"], day["zone"], day["job"], day_advice(day))

@@ -3,10 +3,10 @@
 from contextlib import suppress
 
 from common.store.tasks import TaskStore
+from stage5_ops.automation.open_work.inputs.missing import Inputs
 from stage5_ops.automation.open_work.keys import OPEN_LISTS
 from stage5_ops.automation.open_work.model import JobWork
 from stage5_ops.automation.open_work.owed.followers import follower_piece
-from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.automation.open_work.rules.rule import Rule

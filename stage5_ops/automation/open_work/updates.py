@@ -17,9 +17,9 @@ from common.features.schedules.runs import PendingRun
 from common.features.schedules.stage5 import stored_calendars
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
+from stage5_ops.automation.open_work.inputs.changes import input_changes, input_checks
+from stage5_ops.automation.open_work.inputs.missing import Inputs
 from stage5_ops.automation.open_work.owed.followers import owed_by_follower
-from stage5_ops.automation.open_work.owed.input_changes import input_changes, input_checks
-from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.owed.marks import (
     Due,
     Marks,

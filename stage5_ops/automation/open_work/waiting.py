@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
+from stage5_ops.automation.open_work.inputs.changes import is_owed_by
 from stage5_ops.automation.open_work.keys import OPEN_LISTS
 from stage5_ops.automation.open_work.model import WaitingWork
 from stage5_ops.automation.open_work.owed.followers import follower_piece
-from stage5_ops.automation.open_work.owed.input_changes import is_owed_by
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import SETTLED, Record
 from stage5_ops.automation.open_work.rules.pieces import Piece

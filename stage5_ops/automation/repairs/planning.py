@@ -236,7 +236,7 @@ class Planner:
         for item in sorted(items, key=lambda item: len(item.leaders)):
             key = (item.job_id, item.work_id)
             work = works[key]
-            why = self._obstacle(item, work) if key in records else reason("settled")
+            why = (self._obstacle(item, work) or _lacks_input(records[key])) if key in records else reason("settled")
             method = (
                 Method(refusal=why)
                 if why
@@ -330,6 +330,14 @@ def _may_take(entry: Entry, choose: Collection[str]) -> bool:
     """Return whether a plan takes this work, as far as its list shows that."""
     has_chosen_reason = any(name in choose for name in _REASONS_IN_LIST.get(entry.list_name, ()))
     return entry.may_be_certain or has_chosen_reason or "/".join(entry.key) in choose
+
+
+def _lacks_input(record: Record) -> RepairReason | None:
+    """A month must not be made from some of its days. If its input was closed, a person may still choose it."""
+    missing = record.waits_for
+    if missing and missing["state"] == "not-started":
+        return reason("lacks-input", f"{missing['jobId']} {missing['period']}")
+    return None
 
 
 def _why_uncertain(work: OpenWork) -> RepairReason:

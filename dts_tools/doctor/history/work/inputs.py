@@ -60,6 +60,6 @@ def _has_same_values(work: StoredWork, record: Record, of_leader: Record) -> boo
     given = work.rule["leader"]["params"]
     for name in work.rule["keys"]:
         value = given.get(name, work.rule["defaults"].get(name))
-        if own.get(name) != (theirs.get(value.get("from")) if isinstance(value, dict) else value):
+        if own.get(name) != (theirs.get(value.get("from", "")) if isinstance(value, dict) else value):
             return False
     return {*record.get("chosen", "").split()} <= {*work.rule["keys"], *work.rule["days"]}

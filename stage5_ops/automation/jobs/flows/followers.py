@@ -159,7 +159,7 @@ class Followers(Service):
         end = replace(end, counts_from=time)
         piece = _piece_of(revision, rule, values.params, end)
         assert piece  # noqa: S101 - it has a period
-        (record,) = RecordStore(self._store).of_job(rule.job_id, [piece.work_id]) or [None]
+        record = next(iter(RecordStore(self._store).of_job(rule.job_id, [piece.work_id])), None)
         if record and end.made <= record.fields.get("seenInputs", -1):
             # A run has begun since that success.
             return ""

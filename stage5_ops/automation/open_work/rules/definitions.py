@@ -83,7 +83,7 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
     else:
         keys = {*old.keys, *(leader.params if leader else ()), *(name for each in schedules for name in each.params)}
     types = [period_type_of(params[name]) for name in days] or [day.type for day in steps.days]
-    period_type = next((shortest for shortest in PERIOD_TYPES if shortest in types), "date")
+    period_type: PeriodType = next((shortest for shortest in PERIOD_TYPES if shortest in types), "date")
     has_step_days = mode == "all" and not steps.has_each_time
     step_days = sorted((day for day in steps.days if has_step_days and day.type == period_type), key=repr)
     # A follower with changing values has those to tell its runs apart.
@@ -152,7 +152,7 @@ def _is_day_of(leaders: Sequence[Rule], reference: Document | None) -> bool:
 
 def _covers(name: str, definition: Document) -> bool:
     """Return whether this date gets the period of the job's leaders, because nothing else gives it a value."""
-    after = definition.get("after")
+    after = definition.get("after") or {}
     return bool(after) and _is_required(definition["params"][name]) and name not in (after.get("params") or {})
 
 

@@ -1,5 +1,5 @@
 -- Lets a piece of a follower wait for its inputs, and makes it outdated if one of them is redone.
--- Python decides which pieces are its inputs (owed/inputs.py). The scripts only compare numbers from works:successes.
+-- Python decides which pieces are its inputs (inputs/missing.py). The scripts only compare numbers from works:successes.
 -- These fields of a record have such a number:
 --   made         its newest success. A restore counts as one, if the old system may have done the work
 --   newestInput  the newest success of its inputs

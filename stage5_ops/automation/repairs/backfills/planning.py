@@ -9,11 +9,11 @@ from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import from_seconds
+from stage5_ops.automation.open_work.inputs.missing import Inputs
 from stage5_ops.automation.open_work.manual_starts import state_as_step, workflows_around
 from stage5_ops.automation.open_work.model import unknown_cause
 from stage5_ops.automation.open_work.owed.expected import Expected
 from stage5_ops.automation.open_work.owed.followers import zone_of
-from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.periods import DayCount, first_time_in

@@ -138,7 +138,7 @@ class JobMigration:
 
     def _pieces(self, definitions: Definitions, works: Sequence[OldWork]) -> OldPieces:
         rule = definitions.rule(self._job_id)
-        leader = definitions.rule(rule.leader.job) if rule.leader else None
+        leader = definitions.rule(rule.leaders[0]) if rule.leaders else None
         pieces = OldPieces(rule, leader, self._former_defaults())
         keys = new_records.further_keys(new_records.place(pieces, works)).difference(rule.days, rule.keys)
         if keys and rule.mode == "all":

@@ -14,9 +14,9 @@ from random import Random
 from typing import NamedTuple
 
 from redis import Redis
-from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 
 from common.domain.errors import Rejected
+from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.ledger.examples.lab import Lab, at, daily, job
 from tests.stage5.automation.ledger.ledger import Fault
@@ -102,7 +102,7 @@ class Pipeline:
         self.move_clock(max(self.lab.now + 60, at("03-04T03")))
         for _ in range(6):
             self.drain()
-            self.repair(REASONS)
+            self.repair((*REASONS, "outdated"))
         self.drain()
         require(not self.system.open_work(), f"it stays open: {self.system.open_work()[:1]}")
         month = Work("monthly", "2027-02")

@@ -13,7 +13,7 @@ from tests.stage5.automation.ledger.system import System
 FIRST_DAYS = ("03-01", "03-09", "03-23", "03-30", "10-26")
 """Summer time begins or ends soon after most of them, in one of the zones."""
 KINDS = (setups.payout, setups.night, setups.payout, setups.hourly)
-REASONS = ("cancelled", "missed", "not-started", "outdated", "schedule-changed", "schedule-paused", "unknown")
+REASONS = ("cancelled", "missed", "not-started", "schedule-changed", "schedule-paused", "unknown")
 
 
 class Story(Edited):
@@ -181,11 +181,12 @@ class Story(Edited):
 
     def start_repair(self, job_ids: list[str], also: list[str]) -> bool:
         self.read_list()
+        if "not-started" in also and not self.is_old:
+            also = [*also, "outdated"]
         planned = self.system.repair(job_ids, also) if self.listed else []
         works = [work for work, listed in self.listed.items() if f"{listed['jobId']} {listed['workId']}" in planned]
         self.note(f"repair {job_ids} {also}: {[f'{work} ' + self.listed[work]['reason'] for work in works]}")
-        if "unknown" in also:
-            self.machines.chosen |= {work for work in works if self.listed[work]["reason"] == "unknown"}
+        self.machines.chosen |= {work for work in works if self.listed[work]["reason"] in ("unknown", "outdated")}
         return bool(planned)
 
     def backfill(self) -> None:

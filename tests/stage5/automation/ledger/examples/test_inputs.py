@@ -178,6 +178,16 @@ def test_a_month_starts_when_its_last_day_is_done_or_closed(lab: Lab) -> None:
     assert lab.cell("monthly", "02-20") == ["done"]
 
 
+def test_no_repair_makes_a_month_from_some_of_its_days(lab: Lab) -> None:
+    lab.put(ORDERS, MONTHLY)
+    lab.backfill("orders", "02-02T00", "02-04T23")
+    lab.work()
+    assert lab.open("monthly") == {"02": "not-started"}
+    lab.repair("not-started")
+    assert lab.did("monthly") == []
+    assert "its input orders 2027-02-04 is not done" in lab.system.left_out_by_repair(["not-started"])[0]
+
+
 def test_a_month_that_has_not_ended_is_not_listed(lab: Lab) -> None:
     lab.put(ORDERS, MONTHLY)
     lab.until("03-04T03")

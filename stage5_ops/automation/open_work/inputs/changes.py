@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from stage5_ops.automation.open_work.inputs.missing import Inputs
 from stage5_ops.automation.open_work.owed.followers import owed_by_follower
-from stage5_ops.automation.open_work.owed.inputs import Inputs
 from stage5_ops.automation.open_work.records import SETTLED, Record
 from stage5_ops.automation.open_work.rules.rule import Rule
 

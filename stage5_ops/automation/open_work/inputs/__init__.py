@@ -1,0 +1,1 @@
+"""Decides whether the pieces of a follower have their inputs, and notes when those change."""
