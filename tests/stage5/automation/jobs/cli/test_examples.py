@@ -53,10 +53,12 @@ class Examples:
             "PGHOST: localhost, PGPORT: 5432": f"PGHOST: {postgres.host}, PGPORT: {postgres.port}",
             "/var/backups/postgres": str(self.dumps),
             "/srv/shop": str(self.app),
+            "/tmp/warehouse": str(self.home / "warehouse"),
             "https://shop.example.com": f"{site.url}/healthz",
             "https://downloads.example.com/shop": self.downloads.as_uri(),
         }
-        files = list(shutil.copytree(ROOT / "examples", self.home / "examples").rglob("*.yaml"))
+        copy = shutil.copytree(ROOT / "examples", self.home / "examples")
+        files = [*copy.rglob("*.yaml"), copy / "warehouse" / "warehouse.py"]
         # If one were missed, a job would use this machine's own database or folders.
         assert all(any(old in file.read_text() for file in files) for old in self._changes)
         for file in files:
