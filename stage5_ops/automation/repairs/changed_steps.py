@@ -11,11 +11,15 @@ from common.domain.status import Answer
 from common.features.workflows.operations import tasks_to_retry
 from common.features.workflows.steps import step_name
 from common.store.tasks import TaskStore
+from stage5_ops.automation.open_work.rules.pieces import Moment, piece_of
+from stage5_ops.automation.open_work.rules.rule import Rule
+from stage5_ops.automation.repairs.store import Item
 from stage5_ops.automation.reruns.from_step.copies import read_copies
 from stage5_ops.automation.reruns.from_step.old_run import OldRun
 from stage5_ops.automation.reruns.from_step.plan import Rerun
 from stage5_ops.automation.reruns.from_step.starting import start_rerun
 from stage5_ops.automation.reruns.from_step.summary import partly_done_steps
+from stage5_ops.base.runs import RunRef
 
 
 class FromFailedSteps(NamedTuple):
@@ -31,9 +35,9 @@ class FromFailedSteps(NamedTuple):
         return Answer.STALE_STATE if answer is Answer.CONFLICT else answer
 
 
-def from_failed_steps(store: TaskStore, workflow_id: str) -> FromFailedSteps | None:
+def from_failed_steps(store: TaskStore, rule: Rule, item: Item) -> FromFailedSteps | None:
     """Return None unless a new run can do exactly what a retry would. Raises Unavailable."""
-    (stored,) = store.workflows([workflow_id])
+    (stored,) = store.workflows([RunRef.parse(item.run).id])
     if not (stored and stored.job_id):
         return None
     try:
@@ -43,6 +47,15 @@ def from_failed_steps(store: TaskStore, workflow_id: str) -> FromFailedSteps | N
         rerun = Rerun(store, old, steps, copies.runs)
     except Rejected:
         return None
-    if rerun.waived or partly_done_steps(store, rerun):
+    if rerun.waived or partly_done_steps(store, rerun) or _moves_day(rule, item, rerun):
         return None
     return FromFailedSteps(rerun, copies.next_id)
+
+
+def _moves_day(rule: Rule, item: Item, rerun: Rerun) -> bool:
+    """Return whether the newest steps would do another day, as after a change from `yesterday` to `today`."""
+    if not rule.step_days:
+        return False
+    request = rerun.request
+    piece = piece_of(rule, item.params, Moment(request.time, request.timezone or rule.zone_for(item.params)))
+    return piece is None or piece.work_id != item.work_id

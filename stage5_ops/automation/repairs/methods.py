@@ -122,7 +122,7 @@ class Methods:
             note = phrase("repairs.new-run", "It starts as a new run of the newest revision, {}.", item.revision)
             return Method(as_new_run=True, notes=[note])
         changed = self._changed_step_jobs(item, retried)
-        if changed and from_failed_steps(self._store, ref.id):
+        if changed and from_failed_steps(self._store, rule, item):
             english = "It goes on from its failed steps in a new run, with the newest revision of {}."
             return Method(as_new_run=True, notes=[phrase("repairs.new-steps", english, ", ".join(changed))])
         if task_ids := retried_ids(self._store, item):

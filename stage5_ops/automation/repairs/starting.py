@@ -50,7 +50,7 @@ def start_item(store: TaskStore, item: Item, ticket: str, by: str) -> Answer:
         if item.never_ran or (item.as_new_run and not _has_stored_run(store, item)):
             return prepare_first_run(store, rule, record, item.project)(ticket, by)
         if item.as_new_run and RunRef.parse(item.run).kind == "workflow":
-            new = from_failed_steps(store, RunRef.parse(item.run).id)
+            new = from_failed_steps(store, rule, item)
             return new.start(store, ticket, by) if new else Answer.CONFLICT
         if item.as_new_run:
             return _start_new_run(store, rule, item, ticket, by)
