@@ -140,7 +140,7 @@ def _unfinished(record: Record, planned: set[str]) -> MissingInput | None:
     """Return an input that is being done, is about to be, or is open."""
     piece = record.piece
     kind: InputState
-    if record.running or record.status == "waiting" or piece.work_id in planned:
+    if record.running or record.status == "waiting" or (piece.work_id in planned and record.status != "closed"):
         kind = "running"
     elif record.status == "blocked":
         kind = record.waits_for["state"] if record.waits_for else "running"
@@ -148,7 +148,8 @@ def _unfinished(record: Record, planned: set[str]) -> MissingInput | None:
         kind = "open"
     else:
         return None
-    return MissingInput(kind, piece.job_id, piece.period.label)
+    # Work that nobody will start counts like work without a record.
+    return None if kind in ("not-started", "closed") else MissingInput(kind, piece.job_id, piece.period.label)
 
 
 def _urgency(missing: MissingInput) -> tuple[int, str, str]:

@@ -125,12 +125,13 @@ class Watched:
         return {work for work in self.ledger.due if work.job == "pay"}
 
     def check_list(self, *, may_wait: bool = True) -> None:
-        """Work that waits for the scheduler, or for the run before it, is only in the table."""
+        """Work that waits for the scheduler, for the run before it or for its input, is only in the table."""
         self.read_list()
         self.owe_mail()
         unlisted = self.ledger.missing() - self.listed.keys()
         for name, day in sorted({(work.job, work.day) for work in unlisted if may_wait}):
-            unlisted -= {work for work, shown in self.read_day(name, day).items() if shown["state"] in NOT_DONE}
+            cell = self.read_day(name, day)
+            unlisted -= {work for work, shown in cell.items() if shown["state"] in NOT_DONE or "waitsFor" in shown}
         self.ledger.require(not unlisted, f"lost: {min(unlisted, default='')} is owed, but not listed")
 
     def check_day(self, name: str, day: str) -> None:

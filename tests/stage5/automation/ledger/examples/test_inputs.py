@@ -195,6 +195,14 @@ def test_a_month_that_has_not_ended_is_not_listed(lab: Lab) -> None:
     assert waits(lab, "monthly") == ["2027-03 orders 2027-03-04 later"]
 
 
+def test_a_day_that_nobody_owes_does_not_make_its_month_open_early(lab: Lab) -> None:
+    lab.jump("03-03T12")
+    lab.put(ORDERS, PAYMENTS, REVENUE, MONTHLY | {"after": "revenue"})
+    lab.hand("orders", "03-01")
+    lab.until("03-04T06")
+    assert (lab.did("revenue"), lab.open("monthly")) == (["03-03"], {})
+
+
 @pytest.mark.parametrize(("begin", "day", "hours"), [("03-27T22", "03-28", 23), ("10-30T21", "10-31", 25)])
 def test_a_day_waits_for_its_23_or_25_hours(lab: Lab, begin: str, day: str, hours: int) -> None:
     lab.jump(begin)
