@@ -127,8 +127,11 @@ class RecordStore:
             scheduled = series_asking(rule, period, calendars) if done else set()
             unusual = [(record, meant_series(rule, record.piece, scheduled)) for record in done]
             unusual = [(record, series) for record, series in unusual if series != record.piece.series]
+            by_series = defaultdict(list)
+            for record, series in unusual:
+                by_series[series].append(record)
             for piece in wanted:
-                alike = (record for record, series in unusual if series in (None, piece.series))
+                alike = (*by_series[piece.series], *by_series[None])
                 found[piece.work_id] = [record for record in alike if record.piece.work_id != piece.work_id]
         return found
 

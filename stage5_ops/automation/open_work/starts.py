@@ -12,7 +12,7 @@ from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.teams.stored_run import StoredRun
 from common.store.tasks import TaskStore
 from stage5_ops.automation.open_work.manual_starts import scheduled_success, state_as_step, with_same_values
-from stage5_ops.automation.open_work.owed.marks import Times, times_by_series
+from stage5_ops.automation.open_work.owed.marks import Times, times_of_series
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.periods import period_at
@@ -93,7 +93,7 @@ def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) ->
     """
     if start.by == "step":
         # The gate takes the rest from the run around it.
-        schedules = _schedules_asking(store, rule, piece, start.moment.time)
+        schedules = _schedules_asking(store, rule, piece)
         return {"isOnlyManual": rule.is_only_manual, "mayBeTrial": _is_trial(store, rule, piece, schedules)}
     if start.by == "leader" and rule.inputs and start.moment.day:
         # Work that is done runs again only once it is outdated.
@@ -103,7 +103,7 @@ def _exceptions(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart) ->
             return {"passes": " ".join([*_MAY_BE_DONE, "closed"])}
         # Its input is newer than its last run, unless the leader has only repaired a day before the last `inputDay`.
         return {"passes": " ".join(_MAY_BE_DONE), "inputDay": start.moment.day}
-    schedules = _schedules_asking(store, rule, piece, start.moment.time)
+    schedules = _schedules_asking(store, rule, piece)
     if start.by == "schedule":
         has_several = _count_times(rule, piece, schedules, after=0) > 1
         has_later = bool(schedules) and _count_times(rule, piece, schedules, start.moment.time) > 0
@@ -138,12 +138,12 @@ def _other_success(store: TaskStore, rule: Rule, piece: Piece, start: WorkStart)
     return None if start.is_owed or start.piece else scheduled_success(store, rule, piece)
 
 
-def _schedules_asking(store: TaskStore, rule: Rule, piece: Piece, time: float) -> list[Times]:
+def _schedules_asking(store: TaskStore, rule: Rule, piece: Piece) -> list[Times]:
     """Return the schedules that have times for this series of work, unless each time is work of its own."""
     if rule.unit == "time" or not piece.period.label:
         return []
     try:
-        return times_by_series(rule, stored_calendars(store.redis, store.keys), time).get(piece.series, [])
+        return times_of_series(rule, stored_calendars(store.redis, store.keys), piece)
     except InvalidSchedule:
         # That schedule starts nothing until its calendar is back.
         return []

@@ -9,15 +9,24 @@ from collections import defaultdict, deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import lru_cache
 from itertools import islice, takewhile
 from typing import Any, NamedTuple
 
 from common.features.schedules.stage5 import CalendarLookup
 from common.features.schedules.timing import Timing, parse_time
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.open_work.rules.periods import HOUR, DayCount, first_time_in, first_time_of, moved, period_at
+from stage5_ops.automation.open_work.rules.periods import (
+    HOUR,
+    DayCount,
+    first_time_in,
+    first_time_of,
+    moved,
+    period_at,
+    start_in_utc,
+)
 from stage5_ops.automation.open_work.rules.pieces import Piece, scheduled_piece, under_rule
-from stage5_ops.automation.open_work.rules.rule import Rule, RuleSchedule
+from stage5_ops.automation.open_work.rules.rule import Rule, RuleSchedule, parse_rule
 
 MOST_TIMES = 20_000
 """How many times of a schedule one update goes through, if each is work of its own."""
@@ -93,6 +102,25 @@ def times_by_series(rule: Rule, calendars: CalendarLookup, now: float) -> dict[s
             series = scheduled_piece(rule, schedule, now).series
             found[series].append(Times(schedule, schedule.timing(calendars), counts))
     return found
+
+
+def times_of_series(rule: Rule, calendars: CalendarLookup, piece: Piece) -> list[Times]:
+    """Like `times_by_series`, for the series of one piece that has a day."""
+    series = series_of_schedules(rule, piece.period.day)
+    own = (schedule for schedule in rule.schedules if series[schedule.schedule_id] == piece.series)
+    return [Times(each, each.timing(calendars), counts) for each in own if (counts := rule.counts_of(each))]
+
+
+def series_of_schedules(rule: Rule, day: str) -> Mapping[str, str]:
+    """Return the series of each schedule around a day, by the schedule's id."""
+    return _series_of_schedules(rule.model_dump_json(), day[:7])
+
+
+@lru_cache(256)
+def _series_of_schedules(rule_json: str, month: str) -> Mapping[str, str]:
+    """Cached, because a plan for 50 regions would compute the series of all 50 for each of its runs."""
+    rule = parse_rule(rule_json)
+    return {each.schedule_id: scheduled_piece(rule, each, start_in_utc(month)).series for each in rule.schedules}
 
 
 def passed_since(rule: Rule, marks: Marks, calendars: CalendarLookup, now: float) -> Progress:

@@ -6,14 +6,14 @@ from datetime import date
 
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.stage5 import CalendarLookup
-from stage5_ops.automation.open_work.owed.marks import Times
-from stage5_ops.automation.open_work.rules.periods import start_in_utc
-from stage5_ops.automation.open_work.rules.pieces import Period, Piece, make_piece, scheduled_piece
+from stage5_ops.automation.open_work.owed.marks import Times, series_of_schedules
+from stage5_ops.automation.open_work.rules.pieces import Period, Piece, make_piece
 from stage5_ops.automation.open_work.rules.rule import Rule
 
 
 def series_asking(rule: Rule, period: Period, calendars: CalendarLookup) -> set[str]:
     """Return the series of the schedules that have a time on the day of a period. Raises Unavailable."""
+    series = series_of_schedules(rule, period.day)
     found = set()
     for schedule in rule.schedules:
         # A schedule whose calendar is gone has no times.
@@ -21,7 +21,7 @@ def series_asking(rule: Rule, period: Period, calendars: CalendarLookup) -> set[
             counts = rule.counts_of(schedule)
             times = Times(schedule, schedule.timing(calendars), counts)
             if not counts or any(times.of_day(date.fromisoformat(period.day))):
-                found.add(scheduled_piece(rule, schedule, start_in_utc(period.day)).series)
+                found.add(series[schedule.schedule_id])
     return found
 
 
