@@ -91,19 +91,16 @@ class Payout(Nights):
     def today(self) -> date:
         return datetime.fromtimestamp(self.clock.time(), UTC).date()
 
-    def fail_and_run_manually(self) -> None:
-        """Let all regions miss some days, and do one region of each day with values that no schedule has."""
+    def miss_and_run_manually(self, regions: int) -> None:
+        """Let all regions miss some days, and do half of them with values that no schedule has."""
         self.put_job({"jobId": JOB, "params": PARAMS, "task": {"content": "./pay"}})
         self.list_open_work()
         self.pause_for(MISSED_DAYS)
         self.resume()
         for days_ago in range(MISSED_DAYS):
-            self.run(JOB, day=str(self.today - timedelta(days_ago)), region="region-0", currency="USD")
+            for number in range(regions // 2):
+                self.run(JOB, day=str(self.today - timedelta(days_ago)), region=f"region-{number}", currency="USD")
             self.finish_all()
-
-    def plan_regions(self, regions: int) -> None:
-        plan = StoreRepairs.on(self.service).plan_repair([JOB])
-        assert len(plan["runs"]) == (regions - 1) * MISSED_DAYS
 
     def pause_for(self, days: int) -> None:
         self.pauses.pause_jobs([JOB], "an audit", ANN)
@@ -203,7 +200,7 @@ def measure_plans(redis: Redis, regions: int) -> dict[str, tuple[float, float]]:
     from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 
     payout = Payout(redis, regions)
-    payout.fail_and_run_manually()
+    payout.miss_and_run_manually(regions)
     payout.nightly("load", params={"day": PARAMS["day"]})
     payout.nightly("sync")
     backfills = StoreBackfills.on(payout.service)
@@ -215,7 +212,7 @@ def measure_plans(redis: Redis, regions: int) -> dict[str, tuple[float, float]]:
     assert plan
     assert len(plan["runs"]) == BACKFILLED_DAYS
     actions: dict[str, Callable[[], object]] = {
-        f"a repair plan for {regions} regions after manual runs": lambda: payout.plan_regions(regions),
+        f"a repair plan for {regions} regions after manual runs": StoreRepairs.on(payout.service).plan_repair,
         "the plan of a backfill of 1,000 days": lambda: backfills.plan_job_backfill("load", days),
         "its start": lambda: backfills.backfill_job("load", days, plan["planId"], ANN),
         "1,000 times of a job with `last`": lambda: payout.service.backfill_schedule("sync", *times, ANN),

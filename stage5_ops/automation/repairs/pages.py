@@ -6,9 +6,13 @@ from common.features.operations.declarations import role_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.repairs.closing_pages import CLOSING_PAGES
+from stage5_ops.automation.repairs.documents import Repair, RepairItem
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.plan_pages import show_plan, start
 from stage5_ops.console.page_request import PageRequest, PageRoute
+
+MOST_SHOWN = 300
+_BY_URGENCY = ("running", "failed", "skipped", "waiting", "succeeded")
 
 
 def show(visit: PageRequest) -> Response:
@@ -17,7 +21,15 @@ def show(visit: PageRequest) -> Response:
     if repair is None:
         raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
     missing = missing_runs(visit) if repair["finishedAt"] else None
-    return visit.page("repair.html", live=True, still_missing=sum((missing or {}).values()), repair=repair)
+    still_missing = sum((missing or {}).values())
+    return visit.page("repair.html", live=True, still_missing=still_missing, repair=repair, shown=_shown(repair))
+
+
+def _shown(repair: Repair) -> list[RepairItem]:
+    """Return all items in their order, or of a long backfill those that matter most."""
+    items = repair["items"]
+    by_urgency = sorted(range(len(items)), key=lambda position: _BY_URGENCY.index(items[position]["state"]))
+    return [items[position] for position in sorted(by_urgency[:MOST_SHOWN])]
 
 
 def stop(visit: PageRequest) -> Response:

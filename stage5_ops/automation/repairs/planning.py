@@ -13,7 +13,7 @@ from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice, unknown_cause
-from stage5_ops.automation.open_work.record_store import WorkKey
+from stage5_ops.automation.open_work.record_store import RecordStore, WorkKey
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.automation.pause_records.store import PauseStore
@@ -159,7 +159,7 @@ class Planner:
         items = sorted((self._item(work, followers=followers) for work in wanted.values()), key=lambda item: item.order)
         plan["more"] += len(items[MOST_ITEMS:])
         items = items[:MOST_ITEMS]
-        self._add_all(items, wanted, self._work.records([(item.job_id, item.work_id) for item in items]), plan)
+        self._add_all(items, wanted, RecordStore(self._store).read((item.job_id, item.work_id) for item in items), plan)
         plan["runs"].sort(key=lambda work: work["plannedAt"] or "")
         return plan
 
@@ -299,7 +299,7 @@ class Planner:
         for follower in sorted(self._paused.keys() & item.followers):
             yield phrase("pauses.follower", "Its follower {} is paused, and will be left out.", follower)
         schedule = self._schedule(item.schedule)
-        if schedule and has_own_pause(schedule, self._store.now()):
+        if schedule and has_own_pause(schedule, self._chains.now):
             yield phrase("repairs.paused", "It runs although the schedule {} is paused.", item.schedule)
         if schedule and not (item.revision or item.never_ran) and schedule.updated_at > item.failed_at:
             yield phrase("repairs.old-schedule", "Its schedule was changed since, but a retry runs the old command.")

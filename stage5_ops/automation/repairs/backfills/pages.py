@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Self
+from typing import Any, Self
 from urllib.parse import urlencode
 
 from flask import Response, request
@@ -51,7 +51,7 @@ def show_backfill(visit: PageRequest) -> Response:
     form = _Form.of(request.args)
     if not StoreJobs.on(visit.context.service).job(job_id):
         raise Problem(NOT_FOUND, f"there is no job {job_id!r}")
-    shown = {"job_id": job_id, "form": form, "most_at_once": MOST_AT_ONCE}
+    shown: dict[str, Any] = {"job_id": job_id, "form": form, "most_at_once": MOST_AT_ONCE}
     if not form.first:
         return visit.page("job-backfill.html", live=False, **shown)
     # Planning thousands of runs takes longer than other pages may.
