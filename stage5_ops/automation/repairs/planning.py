@@ -12,7 +12,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.chains import Chains
-from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice, unknown_cause
+from stage5_ops.automation.open_work.model import OpenWork, is_certain
 from stage5_ops.automation.open_work.record_store import RecordStore, WorkKey
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.pieces import Piece
@@ -29,7 +29,13 @@ from stage5_ops.automation.repairs.documents import (
 from stage5_ops.automation.repairs.index_store import Entry, WorkIndex, key_of
 from stage5_ops.automation.repairs.methods import Method, Methods, read_job_runs
 from stage5_ops.automation.repairs.plan_followers import fed_pieces, followers_of, notes_on_days
-from stage5_ops.automation.repairs.reasons import reason
+from stage5_ops.automation.repairs.reasons import (
+    notes_on_doubts,
+    notes_on_other_success,
+    reason,
+    why_not_open,
+    why_uncertain,
+)
 from stage5_ops.automation.repairs.store import AGAIN, CHOSEN, NO_FOLLOWERS, Item, RepairStore
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.schedules import has_own_pause
@@ -152,7 +158,7 @@ class Planner:
         if not work["running"] and key not in self._in_repairs:
             # Programs know superseded work as open work, and the other reasons only if they ask.
             rows = plan["leftOut"] if work["reason"] == "superseded" else plan["notDone"]
-            row = {**work_document(self._item(work)), "reason": _why_uncertain(work), "choice": "/".join(key)}
+            row = {**work_document(self._item(work)), "reason": why_uncertain(work), "choice": "/".join(key)}
             rows.append(cast("LeftOutWork", row))
 
     def _filled(self, plan: RepairPlan, wanted: Mapping[WorkKey, OpenWork], *, followers: bool) -> RepairPlan:
@@ -186,7 +192,7 @@ class Planner:
         for ref in dict.fromkeys(runs):
             state = states.get(ref)
             work = open_work.get((state["jobId"], state["workId"])) if state and state["open"] else None
-            why = _why_not_open(state)
+            why = why_not_open(state)
             if work and not work["hasRun"]:
                 chosen[work["jobId"], work["workId"]] = work
                 continue
@@ -243,12 +249,12 @@ class Planner:
                 else methods.of(item, self._work.rule(item.job_id), records[key], work["cause"])
             )
             if method.refusal:
-                notes = list(_other_success(work))
+                notes = list(notes_on_other_success(work))
                 plan["leftOut"].append(
                     {**work_document(item), "reason": method.refusal, "choice": None, "notes": notes}
                 )
             else:
-                doubts = () if item.piece else _doubts(work)
+                doubts = () if item.piece else notes_on_doubts(work)
                 planned.append(replace(item, as_new_run=method.as_new_run))
                 plan["runs"].append(self._planned(planned[-1], records[key].piece, [*doubts, *method.notes]))
         return planned
@@ -338,30 +344,3 @@ def _lacks_input(record: Record) -> RepairReason | None:
     if missing and missing["state"] == "not-started":
         return reason("lacks-input", f"{missing['jobId']} {missing['period']}")
     return None
-
-
-def _why_uncertain(work: OpenWork) -> RepairReason:
-    if work["reason"] == "unknown":
-        return reason("unknown", unknown_cause(work))
-    return reason(work["reason"], superseded_advice(work) if work["supersededBy"] else "")
-
-
-def _doubts(work: OpenWork) -> Iterator[str]:
-    if work.get("otherSuccess"):
-        yield from _other_success(work)
-    elif not is_certain(work):
-        yield phrase("repairs.chosen", "Chosen, although {}", _why_uncertain(work)["text"])
-
-
-def _other_success(work: OpenWork) -> Iterator[str]:
-    if other := work.get("otherSuccess"):
-        english = "{} succeeded for this day with other values. Check whether that was the same work."
-        yield phrase("repairs.other-values", english, other)
-
-
-def _why_not_open(state: WorkState | None) -> RepairReason:
-    if state and state["doneBy"]:
-        return reason("done", state["doneBy"]["name"])
-    if state and state["closed"]:
-        return reason("closed", state["closed"]["note"])
-    return reason("not-open")

@@ -1,6 +1,9 @@
 """Why a repair waits with some work, or leaves it out."""
 
+from collections.abc import Iterator
+
 from common.text.phrases import phrase
+from stage5_ops.automation.open_work.model import OpenWork, WorkState, is_certain, superseded_advice, unknown_cause
 from stage5_ops.automation.repairs.documents import RepairReason
 
 
@@ -54,3 +57,34 @@ def reason(code: str, subject: str = "") -> RepairReason:
         ),
     }
     return RepairReason(code=code, text=texts[code])
+
+
+def why_uncertain(work: OpenWork) -> RepairReason:
+    """Return why work runs only if a person chooses it."""
+    if work["reason"] == "unknown":
+        return reason("unknown", unknown_cause(work))
+    return reason(work["reason"], superseded_advice(work) if work["supersededBy"] else "")
+
+
+def notes_on_doubts(work: OpenWork) -> Iterator[str]:
+    """Yield why a person had to choose work that will run."""
+    if work.get("otherSuccess"):
+        yield from notes_on_other_success(work)
+    elif not is_certain(work):
+        yield phrase("repairs.chosen", "Chosen, although {}", why_uncertain(work)["text"])
+
+
+def notes_on_other_success(work: OpenWork) -> Iterator[str]:
+    """Yield the run that may have done this work, if any."""
+    if other := work.get("otherSuccess"):
+        english = "{} succeeded for this day with other values. Check whether that was the same work."
+        yield phrase("repairs.other-values", english, other)
+
+
+def why_not_open(state: WorkState | None) -> RepairReason:
+    """Return why a repair does not take a run that a person has named."""
+    if state and state["doneBy"]:
+        return reason("done", state["doneBy"]["name"])
+    if state and state["closed"]:
+        return reason("closed", state["closed"]["note"])
+    return reason("not-open")
