@@ -38,6 +38,7 @@ def backfill_job(connection: TaskConnection, job_id: str, options: Mapping[str, 
         note_address(connection, repair, "backfill")
     if repair and options["wait"]:
         repair = wait_for_repair(connection, repair)
+        _note_rest(plan, repair, options)
     if as_json:
         print_json({"plan": plan, "repair": repair})
     if options["dry_run"]:
@@ -46,6 +47,17 @@ def backfill_job(connection: TaskConnection, job_id: str, options: Mapping[str, 
         print_note("Nothing was started. With --yes, it starts without a question.")
         return ExitCode.USAGE
     return _exit_code(plan, repair if options["wait"] else None)
+
+
+def _note_rest(plan: Document, repair: Document, options: Mapping[str, Any]) -> None:
+    """Work that a repeat has not reached is still done, so no list has it."""
+    states = {item["workId"]: item["state"] for item in repair["items"]}
+    rest = [work for work in plan["runs"] if states.get(work["workId"]) in ("failed", "skipped")]
+    if rest and options["again"]:
+        flags = "--again --no-followers" if options["no_followers"] else "--again"
+        print_note(
+            f"Not recomputed: {len(rest):,}. To go on: dts backfill {plan['jobId']} --days {_span(rest)} {flags}"
+        )
 
 
 def _exit_code(plan: Document, ended: Document | None) -> int:

@@ -8,6 +8,7 @@ from common.text.formatting import json_object
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore, needs_admin_text
+from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.rules.rule_store import RuleStore
 from stage5_ops.automation.open_work.updates import Updates
 
@@ -53,5 +54,8 @@ def _check_replaced(store: TaskStore, job_id: str, old: str) -> None:
     if schedule and not json_object(schedule.spec_json).get("job"):
         english = "formerly: {0} is a schedule without a job. First remove it with `dts schedule remove {0}`"
         raise InvalidJob(phrase("formerly.schedule", english, old))
+    if RecordStore(store).has_planned(old):
+        english = "formerly: work of {} waits in a backfill or repair, which would end. Wait for that, or stop it"
+        raise InvalidJob(phrase("formerly.planned", english, old))
     if JobStore(store).had_approval(old) and not caller.get().trusted:
         raise NeedsAdmin(needs_admin_text(old))

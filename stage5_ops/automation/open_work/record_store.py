@@ -66,6 +66,11 @@ class RecordStore:
             are_planned = self._redis.smismember(self._key(job_id, "planned"), list(work_ids)) if work_ids else []
         return {work_id for work_id, is_planned in zip(work_ids, are_planned, strict=True) if is_planned}
 
+    def has_planned(self, job_id: str) -> bool:
+        """Return whether any work of a job waits in a plan."""
+        with redis_errors():
+            return bool(self._redis.exists(self._key(job_id, "planned")))
+
     def horizon(self, job_id: str) -> str:
         """Return the last period whose work may have been done without a record, or ''."""
         with redis_errors():

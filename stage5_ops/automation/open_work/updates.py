@@ -44,8 +44,6 @@ TRIES = 10
 """How often to begin again because a definition was changed meanwhile."""
 MOST_JOBS = 500
 """How many jobs one call updates."""
-ROUNDS = 8
-"""Through how many levels of followers one call passes a change."""
 AFTER_TROUBLE = 60
 """Seconds until a job is updated again whose data can't be read."""
 ALL = 100_000
@@ -73,20 +71,23 @@ class Updates:
 
         Returns whether more may need it.
         """
-        wanted = None if job_ids is None else self._rules.with_leaders(job_ids)
-        # The update of a leader can make that of its followers due.
-        for _ in range(ROUNDS):
-            now = self._store.now()
-            due = self._rules.due(now, MOST_JOBS) if wanted is None else self._rules.due_among(wanted, now)
-            hold = self._store.hold() if due else None
-            # A restore that has not ended may still lack records.
-            if not due or (hold and not hold.complete):
-                return False
-            for job_id in due:
+        now = self._store.now()
+        if job_ids is None:
+            job_ids = self._rules.due(now, MOST_JOBS)
+            leaders = self._rules.with_leaders([*job_ids, *self._rules.all_followers()] if job_ids else ())
+        else:
+            leaders = self._rules.with_leaders(job_ids)
+        due = set(self._rules.due_among(list(leaders), now))
+        hold = self._store.hold() if due else None
+        # A restore that has not ended may still lack records.
+        if hold and not hold.complete:
+            return False
+        for job_id, above in leaders.items():
+            # The update of a leader can make that of its followers due.
+            if job_id in due or (due.intersection(above) and self._rules.due_among([job_id], self._store.now())):
+                due.add(job_id)
                 self._update_or_postpone(job_id, now)
-            if len(due) == MOST_JOBS:
-                break
-        return True
+        return len(due) >= MOST_JOBS
 
     def _update_or_postpone(self, job_id: str, now: float) -> None:
         try:

@@ -36,7 +36,7 @@ from stage5_ops.automation.repairs.reasons import (
     why_not_open,
     why_uncertain,
 )
-from stage5_ops.automation.repairs.store import AGAIN, CHOSEN, NO_FOLLOWERS, Item, RepairStore
+from stage5_ops.automation.repairs.store import AGAIN, CHOSEN, DURING_PAUSE, NO_FOLLOWERS, Item, RepairStore
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.schedules import has_own_pause
 
@@ -66,6 +66,7 @@ class Planner:
         self._work = WorkIndex(store, scope(), self._chains)
         self._paused = PauseStore(store).paused_jobs()
         self._schedule = cache(lambda schedule_id: store.schedules([schedule_id])[0])
+        self._is_done_once = cache(self._read_is_done_once)
         self._started_by: dict[WorkKey, str] = {}
         """Work that will start as a follower, with the job whose repair leads to it."""
 
@@ -120,7 +121,7 @@ class Planner:
         items = []
         for each, work in zip(wanted, works.values(), strict=True):
             item = self._item(work, followers=followers)
-            options = {AGAIN: each.is_repeat, NO_FOLLOWERS: not followers}
+            options = {AGAIN: each.is_repeat, NO_FOLLOWERS: not followers, DURING_PAUSE: item.job_id in self._paused}
             chosen = [option for option, applies in options.items() if applies]
             items.append(replace(item, failed_at=each.decided_at, piece=each.record.piece.document(), options=chosen))
         plan = _empty_plan()
@@ -265,7 +266,7 @@ class Planner:
             return reason("follows", leader)
         if not (item.revision if work["kind"] == "job" else self._schedule(item.job_id)):
             return reason("removed")
-        if item.job_id in self._paused:
+        if item.job_id in self._paused and DURING_PAUSE not in item.options:
             return reason("paused")
         if not item.run and to_seconds(item.planned_at) > self._chains.now:
             # Its leader's day was closed in advance.
@@ -282,9 +283,19 @@ class Planner:
         paused = self._paused.keys() & followers
         starting = [job_id for job_id in followers if paused.isdisjoint([job_id, *self._chains.leaders(job_id)])]
         fed = fed_pieces(self._work.rule, piece, starting)
+        if kept := [each.job_id for each in fed if self._is_done_once(each.job_id, each.work_id)]:
+            starting = [job_id for job_id in starting if set(kept).isdisjoint([job_id, *self._chains.leaders(job_id)])]
+            fed = [each for each in fed if each.job_id in starting]
+            english = "Its follower {} has `once`, and has done its work. It does not run again, but is outdated."
+            notes = [*notes, *(phrase("repairs.once-follower", english, job_id) for job_id in kept)]
         self._started_by |= {(each.job_id, each.work_id): item.job_id for each in fed}
         notes = [*notes, *notes_on_days(self._work.rule, fed), *self._other_notes(item)]
         return {**work_document(item), "key": item.key, "followers": starting, "notes": notes}
+
+    def _read_is_done_once(self, job_id: str, work_id: str) -> bool:
+        rule = self._work.rule(job_id)
+        records = self._work.records([(job_id, work_id)]) if rule.inputs and rule.mode == "once" else {}
+        return any(record.fields["state"] in ("done", "outdated") for record in records.values())
 
     @cached_property
     def _in_repairs(self) -> dict[WorkKey, str]:
@@ -302,6 +313,8 @@ class Planner:
         job = self._chains.job(item.job_id)
         if job and job.summary.get("approval"):
             yield phrase("repairs.approval", "Its job has an approval, so it may wait for one.")
+        if DURING_PAUSE in item.options:
+            yield phrase("repairs.during-pause", "It runs although the job {} is paused.", item.job_id)
         for follower in sorted(self._paused.keys() & item.followers):
             yield phrase("pauses.follower", "Its follower {} is paused, and will be left out.", follower)
         schedule = self._schedule(item.schedule)
@@ -341,6 +354,6 @@ def _may_take(entry: Entry, choose: Collection[str]) -> bool:
 def _lacks_input(record: Record) -> RepairReason | None:
     """A month must not be made from some of its days. If its input was closed, a person may still choose it."""
     missing = record.waits_for
-    if missing and missing["state"] == "not-started":
+    if missing and missing["state"] != "closed":
         return reason("lacks-input", f"{missing['jobId']} {missing['period']}")
     return None

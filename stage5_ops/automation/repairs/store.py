@@ -22,6 +22,7 @@ UNFINISHED = ("waiting", "running")
 CHOSEN = "chosen"
 NO_FOLLOWERS = "no-followers"
 AGAIN = "again"
+DURING_PAUSE = "during-pause"
 ITEMS_PER_SCRIPT = 100
 UNSTARTED_LIFETIME = 600
 """Seconds until the items of a repair are deleted, if their writer has died before it could start them."""

@@ -107,6 +107,8 @@ class Followers(Service):
             return REST
         now = self._store.now()
         due = self._starts.due(now, BATCH)
+        # That makes the work outdated whose input these runs have redone.
+        Updates(self._store).catch_up([member.partition(" ")[0] for member, _ in due])
         for member, note in due:
             pause: float = AGAIN
             try:
@@ -151,8 +153,6 @@ class Followers(Service):
     def _try_with_inputs(self, member: str, revision: Revision, rule: Rule, end: RunEnd, given: _Values) -> str:
         """Start the piece that covers the leader's period, or leave the start in its record if it has to wait."""
         updates = Updates(self._store)
-        # That makes the piece outdated, if it was done.
-        updates.catch_up([rule.job_id])
         periods, time = from_input(rule, end.period)
         is_untrusted = not set(end.untrusted).isdisjoint(updates.rule(end.job_id).days)
         values = _Values(given.params | periods, sorted({*given.untrusted, *(periods if is_untrusted else ())}))

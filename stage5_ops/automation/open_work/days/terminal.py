@@ -36,7 +36,7 @@ _REASONS = {
     "overdue": "not started by a scheduler yet",
     "leader": "waiting for the job that it follows",
 }
-_TO_CHOOSE = ("cancelled", "missed", "schedule-paused", "schedule-changed", "not-started", "outdated")
+_TO_CHOOSE = ("cancelled", "missed", "schedule-paused", "schedule-changed", "not-started")
 
 
 def read_table(api: Http, job_id: str, until: str) -> DayTable:
@@ -127,10 +127,12 @@ def _advice(table: DayTable, *, of_one_job: bool) -> Iterator[str]:
     for job_id in sorted({day["waitsFor"] for day in days if day["repairable"] and "waitsFor" in day}):
         yield f"To make a missing input: dts backfill {job_id} --days FIRST..LAST. `dts job get` names its period."
     command = ["dts retry --open", *(row["jobId"] for row in table["jobs"] if of_one_job)]
-    if reasons - {"unknown"} or any(row["olderNotDone"] for row in table["jobs"]):
+    if reasons - {"unknown", "outdated"} or any(row["olderNotDone"] for row in table["jobs"]):
         yield " ".join(
             ["To repair them:", *command, *(f"--also {reason}" for reason in _TO_CHOOSE if reason in reasons)]
         )
+    if "outdated" in reasons:
+        yield "To do outdated work a second time, even with `once`: dts retry --open JOB --also outdated"
     if "unknown" in reasons:
         yield "Check the unknown days, and close those that are done: dts job close JOB --day DATE --note TEXT"
         yield " ".join(["Then run the others:", *command, "--also unknown"])

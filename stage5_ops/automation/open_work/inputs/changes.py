@@ -38,8 +38,7 @@ def input_checks(
         record = records.get(work_id)
         if record and "inputChanges" in record.fields:
             check["inputChanges"] = record.fields["inputChanges"]
-        may_start = record and (record.fields["state"] not in SETTLED or "wanted" in record.fields)
-        if record and may_start and (missing := inputs.missing(rule, record.piece)):
+        if record and record.fields["state"] != "closed" and (missing := inputs.missing(rule, record.piece)):
             check["waitsFor"] = missing.document()
             check |= {"againAt": missing.until * 1000} if missing.until else {}
         yield check

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import date, timedelta
+from functools import cache
 from typing import NamedTuple, get_args
 
 from common.domain.errors import InvalidSchedule
@@ -19,6 +20,8 @@ from stage5_ops.automation.open_work.rules.rule import Rule
 
 RECORDED_WITHIN = 60
 """How many seconds after its time a piece may still lack its record."""
+RECHECK_INTERVAL = 900
+"""Seconds between two checks of an input without a record. Only a record passes on the changes of its own inputs."""
 
 
 class MissingInput(NamedTuple):
@@ -28,7 +31,7 @@ class MissingInput(NamedTuple):
     job: str
     period: str
     until: float = 0
-    """With the kind `later`: when to look again, in seconds since 1970."""
+    """When to look again although nothing has changed, in seconds since 1970; 0 for never."""
 
     def document(self) -> WaitsFor:
         return WaitsFor(jobId=self.job, period=self.period, state=self.kind)
@@ -41,6 +44,7 @@ class Inputs:
         self._rule_of = rule_of
         self._records = RecordStore(store)
         self._expected = ExpectedWork(rule_of, stored_calendars(store.redis, store.keys))
+        self._horizon_of = cache(self._records.horizon)
         self._now = store.now()
         self._read: dict[tuple[str, date, date], list[Record]] = {}
         self._fed: dict[tuple[str, str, str], Piece | None] = {}
@@ -77,7 +81,7 @@ class Inputs:
         settled = [record for record in records if record.status in SETTLED]
         by_id = {record.piece.work_id: record for record in settled}
         labels = {record.piece.period.label for record in settled}
-        horizon = self._records.horizon(leader.job_id)
+        horizon = self._horizon_of(leader.job_id)
         lacks_any = False
         for expected in (each for day in days for each in self._expected_on(leader, day)):
             time, wanted = expected
@@ -88,7 +92,9 @@ class Inputs:
             is_there = (record or (not time and label in labels) or label <= horizon) and not is_too_early
             if not is_there and self._feeds(wanted, rule, piece, any_values=not time):
                 lacks_any = True
-                yield self._not_begun(leader, expected)
+                yield (missing := self._not_begun(leader, expected))
+                if missing.kind != "not-started":
+                    return
         if not (lacks_any or any(record.status == "done" for record in settled)):
             yield MissingInput(
                 "closed" if labels else "not-started", leader.job_id, min(labels or [piece.period.label])
@@ -115,7 +121,7 @@ class Inputs:
         # A leader that is a follower has no record until one of its own inputs is done.
         above = self.missing(leader, piece)
         if above and above.kind != "closed":
-            return MissingInput(above.kind, leader.job_id, label, above.until)
+            return MissingInput(above.kind, leader.job_id, label, above.until or self._now + RECHECK_INTERVAL)
         return MissingInput("not-started", leader.job_id, label)
 
     def _expected_on(self, rule: Rule, day: date) -> list[Expected]:
@@ -137,13 +143,15 @@ class Inputs:
 
 
 def _unfinished(record: Record, planned: set[str]) -> MissingInput | None:
-    """Return an input that is being done, is about to be, or is open."""
+    """Return an input that is being done, is about to be, or is open. So is one that will be outdated by such work."""
     piece = record.piece
     kind: InputState
     if record.running or record.status == "waiting" or (piece.work_id in planned and record.status != "closed"):
         kind = "running"
     elif record.status == "blocked":
         kind = record.waits_for["state"] if record.waits_for else "running"
+    elif record.status == "done" and "inputRedone" in record.fields:
+        kind = record.fields["inputRedone"]
     elif record.reason:
         kind = "open"
     else:

@@ -2,7 +2,9 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from graphlib import CycleError, TopologicalSorter
 from itertools import islice
 from typing import Any
 
@@ -101,16 +103,25 @@ class RuleStore:
             found: dict[Any, Any] = self._redis.hgetall(work_key(self._keys, job_id, "for-followers"))
         return found
 
-    def with_leaders(self, job_ids: Sequence[str]) -> list[str]:
-        """Return these jobs and all that they follow, directly or not. The farthest leaders come first."""
-        found = dict.fromkeys(job_ids)
-        level = list(found)
+    def with_leaders(self, job_ids: Iterable[str]) -> dict[str, list[str]]:
+        """Return these jobs and all that they follow, each with its own leaders, and after those."""
+        leaders: dict[str, list[str]] = {}
+        level = list(dict.fromkeys(job_ids))
         while level:
             with redis_errors():
                 above = self._redis.hmget(self._keys.namespace + DATED, level)
-            level = sorted({leader for leaders in above for leader in str(leaders or "").split()} - found.keys())
-            found = dict.fromkeys(level) | found
-        return list(found)
+            leaders |= {job_id: str(named or "").split() for job_id, named in zip(level, above, strict=True)}
+            level = sorted({leader for job_id in level for leader in leaders[job_id]} - leaders.keys())
+        # Two changes at the same time can store a circle.
+        with suppress(CycleError):
+            return {job_id: leaders[job_id] for job_id in TopologicalSorter(leaders).static_order()}
+        return leaders
+
+    def all_followers(self) -> list[str]:
+        """Return the jobs whose days count, and that follow another."""
+        with redis_errors():
+            leaders = self._redis.hgetall(self._keys.namespace + DATED)
+        return [str(job_id) for job_id, named in leaders.items() if named]
 
     def changed(self, job_id: str) -> dict[str, str]:
         """Return the ids of some work whose change the job's followers have not seen, each with its count."""

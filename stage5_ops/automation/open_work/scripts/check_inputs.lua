@@ -11,6 +11,7 @@ local job, checks = ARGV[3], decoded(ARGV[5])
 local to_check = Records.key_of(job, 'to-check')
 -- A start can be dropped, and a run deleted, without a change of the record.
 local WHILE_STARTING_MS, WHILE_RUNNING_MS = 10000, 60000
+local IS_REDONE = { open = 'open', running = 'running' }
 local WILL_COME = { open = true, running = true, later = true }
 
 local function make_due(record)
@@ -22,10 +23,16 @@ local function make_due(record)
   record.wanted, record.dueStart = nil, member
 end
 
+-- Returns all of a check's result that matters to the record's own followers.
+local function as_input(record)
+  return tostring(record.isBlocked) .. ((record.waitsFor or {}).state or '') .. ' ' .. (record.inputRedone or '')
+end
+
 local function apply(record, check)
-  local was_blocked, waited_for = record.isBlocked, (record.waitsFor or {}).state
+  local before = as_input(record)
   local is_running = Records.running(job, record.id)[1] ~= nil
   record.waitsFor = not (is_running or Records.is_settled(record)) and check.waitsFor or nil
+  record.inputRedone = record.state == 'done' and IS_REDONE[(check.waitsFor or {}).state or ''] or nil
   if record.dueStart and not redis.call('ZSCORE', space .. 'after:due', record.dueStart) then
     record.dueStart = nil
   end
@@ -38,7 +45,7 @@ local function apply(record, check)
   local is_expected = state and (WILL_COME[state] or record.wanted and not record.owed)
   record.isBlocked = Inputs.may_be_blocked(record) and (is_running or record.dueStart or is_expected) and true or nil
   Records.write(record)
-  if record.isBlocked ~= was_blocked or state ~= waited_for then
+  if as_input(record) ~= before then
     Records.note_change(job, record.id)
   end
   if record.isBlocked and (record.dueStart or is_running) then

@@ -1,12 +1,13 @@
 -- Lets a piece of a follower wait for its inputs, and makes it outdated if one of them is redone.
 -- Python decides which pieces are its inputs (inputs/missing.py). The scripts only compare numbers from works:successes.
 -- These fields of a record have such a number:
---   made         its newest success. A restore counts as one, if the old system may have done the work
+--   made         its newest success. It counts as one if it gets outdated, or if a restore makes it unknown
 --   newestInput  the newest success of its inputs
 --   seenInputs   the count when its newest run began
 --   usedInputs   the count when the run of its success began
 -- A follower's record can also have:
 --   waitsFor      the input that it lacks
+--   inputRedone   it is done, but an input is `running` or `open` again. So its own followers wait
 --   wanted        the start that waits for that input: its `member` of after:due, its note `ended`, and its `made`
 --   dueStart      the member of after:due that is about to start it
 --   isBlocked     it is not open, because it is about to start, or its input is open, is running or comes later
@@ -39,6 +40,8 @@ local function outdate_if_stale(record)
     Records.decide(record, 'outdated', record.tick)
     record.owed, record.canRetry = true, nil
     record.isBlocked = may_be_blocked(record) or nil
+    -- The work of its followers is made from the older input too.
+    record.made = count_success()
     ask_for_check(record)
   end
 end
@@ -79,7 +82,7 @@ end
 -- Called after each end of a run, also if that has not changed its record.
 local function on_end(piece)
   local record = Records.read(piece.job, piece.id)
-  if record and (record.wanted or record.isBlocked) then
+  if record and record.inputChanges then
     ask_for_check(record)
     Records.write(record)
   end

@@ -17,6 +17,7 @@ for _, change in ipairs(changes) do
   local piece = change.piece
   local record = change.follower and Inputs.read_or_new(piece) or Records.read(piece.job, piece.id)
   if record then
+    local list_before, made_before = record.list, record.made
     record.newestInput = math.max(record.newestInput or 0, change.made or 0)
     Inputs.outdate_if_stale(record)
     if change.follower then
@@ -28,7 +29,10 @@ for _, change in ipairs(changes) do
       record.dueStart = change.member
     end
     Inputs.ask_for_check(record)
-    Records.put(record)
+    Records.write(record)
+    if record.list ~= list_before or record.made ~= made_before then
+      Records.note_change(piece.job, piece.id)
+    end
   end
 end
 return 'OK'

@@ -65,10 +65,10 @@ local function stopping(periods, at)
   return in_force(periods)
 end
 
--- Returns whether a pause refuses this new run of a job: a follower, or the run of a webhook.
+-- Returns whether a pause refuses this new run of a job: a follower, or the run of a webhook. A repair asks itself.
 local function refuses(run)
   local by_webhook = not run.parent and string.find(run.jobStartedBy or '', '/hook:[^/]*$')
-  return (run.follows or by_webhook) and is_paused(run.job)
+  return (run.follows and not run.repair or by_webhook) and is_paused(run.job)
 end
 
 -- Stores the periods of a member. A schedule also gets their last end as `pausedUntil` (ms, or 'inf'), so that those who

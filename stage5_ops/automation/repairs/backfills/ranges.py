@@ -76,6 +76,9 @@ def work_in(expected: ExpectedWork, rule: Rule, span: Range) -> Work:
     if span.has_hours and rule.period_type != "hour" and rule.unit != "time":
         english = "days: the job {} does not work on single hours; give days or months"
         raise InvalidJob(phrase("backfills.no-hours", english, rule.job_id))
+    if rule.period_type == "month":
+        # A day stands for its month.
+        span = Range(span.first[:7], span.last[:7])
     pieces = []
     empty_days = 0
     for day in span.days():

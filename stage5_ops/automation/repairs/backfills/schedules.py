@@ -69,9 +69,6 @@ class ScheduleBackfill:
         texts = [*warnings.of_failed_runs(), *warnings.of_skipped_times()]
         if not (self._has_jobs and self._pieces):
             return Backfilled(list(to_run), texts)
-        if any(why["code"] == "paused" for why in self._reasons.values()):
-            english = "the job {0} is paused, so nothing was started. Resume it first: `dts job resume {0}`"
-            raise InvalidSchedule(phrase("backfills.paused", english, self._owner))
         run_ids = [time["runId"] for time in to_run.values() if time["runId"]]
         if not self._plan.items:
             return Backfilled([], texts, run_ids)

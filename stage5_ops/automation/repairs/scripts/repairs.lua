@@ -149,7 +149,7 @@ local function obstacle(ticket)
     return 'settled'
   end
   local running = Records.running(item.job_id, item.work_id)[1]
-  if Pauses.is_paused(item.job_id) then
+  if Pauses.is_paused(item.job_id) and not item.options['during-pause'] then
     return 'paused'
   elseif running then
     return 'busy', title_of(running)

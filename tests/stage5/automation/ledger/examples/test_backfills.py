@@ -2,7 +2,7 @@
 
 import pytest
 
-from common.domain.errors import InvalidJob, InvalidSchedule
+from common.domain.errors import InvalidJob
 from stage5_ops.automation.repairs.backfills.documents import JobBackfillPlan
 from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -227,12 +227,27 @@ def test_a_range_is_refused_with_its_cause(lab: Lab, job_id: str, days: str, why
         plan(lab, days, job_id)
 
 
-def test_the_backfill_of_a_schedule_is_refused_while_its_job_is_paused(lab: Lab) -> None:
+def test_a_backfill_runs_during_a_pause_but_a_later_pause_stops_it(lab: Lab) -> None:
     lab.put(PAY)
     lab.system.pause_job("pay")
-    assert left_out(plan(lab, THREE_DAYS)) == ["paused"] * 3
-    with pytest.raises(InvalidSchedule, match="Resume it first"):
-        lab.backfill("pay", "02-02T00", "02-05T12")
+    lab.backfill("pay", "02-02T00", "02-04T12")
+    lab.work()
+    assert lab.did("pay") == ["02-01", "02-02", "02-03"]
+    lab.system.resume_job("pay")
+    lab.backfill("pay", "02-05T00", "02-06T12")
+    lab.system.pause_job("pay")
+    lab.work()
+    assert lab.did("pay")[3:] == ["02-04"]
+    assert list(lab.open()) == ["02-05"]
+
+
+def test_a_job_is_not_renamed_while_work_waits_in_its_backfill(lab: Lab) -> None:
+    lab.put(PAY)
+    lab.backfill("pay", "02-02T00", "02-04T12")
+    renamed = PAY | {"jobId": "payout", "formerly": "pay"}
+    assert "waits in a backfill or repair" in lab.system.put_job(renamed)
+    lab.work()
+    lab.put(renamed)
 
 
 def test_the_checker_finds_work_that_holds_back_its_followers_without_a_plan(lab: Lab) -> None:

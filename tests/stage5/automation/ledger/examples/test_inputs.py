@@ -5,6 +5,8 @@ import json
 import pytest
 
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
+from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.ledger.examples.lab import HOURLY, TODAY, YESTERDAY, Lab, daily, job, steps
 from tests.stage5.automation.ledger.setups import Document
 
@@ -176,6 +178,60 @@ def test_a_month_starts_when_its_last_day_is_done_or_closed(lab: Lab) -> None:
     lab.work()
     assert lab.did("monthly") == ["02"]
     assert lab.cell("monthly", "02-20") == ["done"]
+
+
+def done_february(lab: Lab) -> None:
+    lab.put(ORDERS, REPORT, MONTHLY | {"after": "report"})
+    lab.backfill("orders", "02-02T00", "03-01T03")
+    lab.work()
+    assert lab.did("monthly") == ["02"]
+
+
+def recompute(lab: Lab, days: str, *, followers: bool = True) -> None:
+    backfills = StoreBackfills.on(lab.system.cluster.service)
+    plan = backfills.plan_job_backfill("orders", days, again=True, followers=followers)
+    assert plan
+    backfills.backfill_job("orders", days, plan["planId"], ANN, again=True, followers=followers)
+
+
+def test_a_recomputed_week_runs_its_month_once_through_two_followers(lab: Lab) -> None:
+    done_february(lab)
+    recompute(lab, "2027-02-08..2027-02-14")
+    lab.work()
+    assert lab.log[-2:] == ["report 02-14", "monthly 02"]
+    assert lab.did("monthly") == ["02", "02"]
+
+
+def test_a_failed_repeat_holds_back_the_follower_of_its_follower(lab: Lab) -> None:
+    done_february(lab)
+    lab.hand("orders", "02-08", again=True, broken="orders")
+    lab.hand("orders", "02-09", again=True)
+    assert lab.did("monthly") == ["02"]
+    lab.repair()
+    assert lab.did("monthly") == ["02", "02"]
+
+
+def test_no_month_is_green_over_an_outdated_day(lab: Lab) -> None:
+    done_february(lab)
+    recompute(lab, "2027-02-08", followers=False)
+    lab.work()
+    assert (lab.open("report"), lab.cell("monthly", "02-08")) == ({"02-08": "outdated"}, ["open"])
+    lab.repair("outdated")
+    assert (lab.did("monthly"), lab.cell("monthly", "02-08")) == (["02", "02"], ["done"])
+    lab.system.check_store()
+
+
+def test_a_plan_promises_no_follower_that_once_holds_back(lab: Lab) -> None:
+    lab.put(ORDERS, REPORT | {"once": ["day"]}, MONTHLY)
+    lab.until("03-02T03")
+    backfills = StoreBackfills.on(lab.system.cluster.service)
+    plan = backfills.plan_job_backfill("orders", "2027-03-01", again=True)
+    assert plan
+    assert plan["followers"] == ["monthly"]
+    assert "report has `once`" in plan["runs"][0]["notes"][0]
+    of_month = backfills.plan_job_backfill("monthly", "2027-02-05..2027-02-06")
+    assert of_month
+    assert [work["period"] for work in of_month["leftOut"]] == ["2027-02"]
 
 
 def test_no_repair_makes_a_month_from_some_of_its_days(lab: Lab) -> None:
