@@ -15,7 +15,7 @@ from stage5_ops.automation.approvals.covered_tasks import CoveredTasks, approval
 from stage5_ops.automation.approvals.run_context import run_context
 from stage5_ops.automation.approvals.same_work import earlier_approvers, requesters, work_of
 from stage5_ops.automation.approvals.store import ApprovalStore
-from stage5_ops.automation.pauses.warnings import start_warnings
+from stage5_ops.automation.pause_records.warnings import start_warnings
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 

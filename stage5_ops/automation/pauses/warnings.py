@@ -11,7 +11,8 @@ from common.text.phrases import in_sequence, phrase
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.automation.pause_records.documents import Pause
 from stage5_ops.automation.pause_records.store import PauseStore, owner_of
-from stage5_ops.automation.pause_records.texts import describe, runs_anyway, short_time, some_names
+from stage5_ops.automation.pause_records.texts import describe, short_time, some_names
+from stage5_ops.automation.pause_records.warnings import start_warnings
 from stage5_ops.automation.pauses.dependents import Dependents, reached, schedules_of
 from stage5_ops.base.store.jobs import leaders_in
 from stage5_ops.base.store.schedules import has_own_pause
@@ -67,12 +68,6 @@ def resume_warnings(store: TaskStore, jobs: Sequence[str]) -> Iterator[str]:
     """Yield what stays paused of these jobs, and why."""
     yield from _remaining_pauses(store, jobs)
     yield from _paused_schedules(store, schedules_of(store, jobs))
-
-
-def start_warnings(store: TaskStore, job_id: str) -> list[str]:
-    """Return the warning for somebody who starts, retries or approves a run of a paused job."""
-    pause = PauseStore(store, scope()).active(job_id)
-    return [phrase("pauses.named-run", "{} {}", job_id, runs_anyway(pause))] if pause else []
 
 
 def schedule_warnings(store: TaskStore, schedule: StoredSchedule, verb: str) -> list[str]:
