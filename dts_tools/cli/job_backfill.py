@@ -9,7 +9,14 @@ from common.text.formatting import plural
 from dts_client.json_types import Document
 from dts_client.resources import item_path
 from dts_tools.cli.connection import TaskConnection
-from dts_tools.cli.open_retry import agrees, has_succeeded, note_address, values_of, wait_for_repair
+from dts_tools.cli.open_retry import (
+    agrees,
+    has_succeeded,
+    note_address,
+    note_failed_followers,
+    values_of,
+    wait_for_repair,
+)
 from dts_tools.output.console import print_json, print_line, print_note
 from dts_tools.output.exit_codes import ExitCode
 
@@ -46,7 +53,7 @@ def backfill_job(connection: TaskConnection, job_id: str, options: Mapping[str, 
     elif may_start and not repair:
         print_note("Nothing was started. With --yes, it starts without a question.")
         return ExitCode.USAGE
-    return _exit_code(plan, repair if options["wait"] else None)
+    return _exit_code(connection, plan, repair if options["wait"] else None)
 
 
 def _note_rest(plan: Document, repair: Document, options: Mapping[str, Any]) -> None:
@@ -60,8 +67,8 @@ def _note_rest(plan: Document, repair: Document, options: Mapping[str, Any]) -> 
         )
 
 
-def _exit_code(plan: Document, ended: Document | None) -> int:
-    if ended and not has_succeeded(ended):
+def _exit_code(connection: TaskConnection, plan: Document, ended: Document | None) -> int:
+    if ended and (note_failed_followers(connection, ended, plan["followers"]) or not has_succeeded(ended)):
         return ExitCode.FAILED
     is_complete = all(work["reason"]["code"] in _NEEDS_NO_ACTION for work in plan["leftOut"])
     return ExitCode.OK if is_complete else ExitCode.REFUSED

@@ -33,9 +33,13 @@ local function may_be_blocked(record)
   return record.state == 'not-started' or record.state == 'outdated' and Records.mode_of(record.job) ~= 'once'
 end
 
+local function has_newer_input(record)
+  return (record.newestInput or 0) > (record.usedInputs or 0)
+end
+
 -- Makes a record outdated if it is done, but with an older input than the newest.
 local function outdate_if_stale(record)
-  if record.state == 'done' and (record.newestInput or 0) > (record.usedInputs or 0) then
+  if record.state == 'done' and has_newer_input(record) then
     -- The tick stays, so that a run which has begun since can still decide.
     Records.decide(record, 'outdated', record.tick)
     record.owed, record.canRetry = true, nil
@@ -66,7 +70,8 @@ local function on_begin(record, name)
   redis.call(string.find(name, '^task:') and 'HSET' or 'HSETNX', space .. name, 'workInputs', count)
   record.seenInputs = math.max(record.seenInputs or 0, tonumber(hmget(space .. name, 'workInputs')))
   record.waitsFor, record.dueStart = nil, nil
-  if record.state == 'outdated' then
+  -- A pause may have given outdated work its own reason.
+  if record.state == 'outdated' or record.usedInputs and has_newer_input(record) then
     redis.call('HSET', space .. name, 'workOutdated', 1)
   end
 end

@@ -73,7 +73,8 @@ local function takes_reason(record, owed, pause)
   end
   local is_new = not record.list and not record.isForgotten
   local is_unstarted = record.state == 'not-started' and (pause or record.isBlocked)
-  local is_undecided = is_new or record.state == 'waiting' or is_unstarted
+  local is_not_redone = record.state == 'outdated' and pause and record.isBlocked
+  local is_undecided = is_new or record.state == 'waiting' or is_unstarted or is_not_redone
   return is_undecided and not Records.running(record.job, record.id)[1]
 end
 

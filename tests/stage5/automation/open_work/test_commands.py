@@ -10,6 +10,7 @@ from common.domain.errors import AlreadyDone
 from common.features.schedules.schedule import Schedule
 from dts_tools.cli import open_retry
 from dts_tools.output.exit_codes import ExitCode
+from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
@@ -139,12 +140,34 @@ def test_joining_a_repair_that_fails(dts: Dts, nights: Nights, monkeypatch: pyte
         Repairer(nights.store).step()
         return wait(*given)
 
-    wait = open_retry._wait
-    monkeypatch.setattr(open_retry, "_agrees", somebody_is_quicker)
-    monkeypatch.setattr(open_retry, "_wait", fail_meanwhile)
+    wait = open_retry.wait_for_repair
+    monkeypatch.setattr(open_retry, "agrees", somebody_is_quicker)
+    monkeypatch.setattr(open_retry, "wait_for_repair", fail_meanwhile)
     printed = dts("retry", "--open", "--one-at-a-time", "--wait").stderr
     for part in ("at http", "goes on without --one-at-a-time", "dts logs 'pay#2'", "still open in 1 job"):
         assert part in printed
+
+
+def test_waiting_for_a_repair_fails_with_its_follower(
+    dts: Dts, nights: Nights, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail_the_follower(*given: Any) -> Any:
+        for ok in (True, False):
+            Repairer(nights.store).step()
+            Followers(nights.store, "test").step()
+            (task_id,) = nights.ready()
+            nights.finish(task_id, ok=ok)
+        Repairer(nights.store).step()
+        return wait(*given)
+
+    nights.nightly("load", params=DAY)
+    nights.follower("mail", "load", {}, params=DAY)
+    nights.fail("load", MONDAY)
+    wait = open_retry.wait_for_repair
+    monkeypatch.setattr(open_retry, "wait_for_repair", fail_the_follower)
+    waited = dts("retry", "--open", "load", "--yes", "--wait")
+    assert waited.exit_code == ExitCode.FAILED
+    assert "The follower mail#1" in waited.stderr
 
 
 def test_without_a_terminal_left_out_work_stays_open_and_is_closed_by_its_day(dts: Dts, nights: Nights) -> None:

@@ -331,3 +331,19 @@ def test_a_restore_doubts_the_day_but_not_the_month_that_has_not_ended(lab: Lab)
 def test_a_definition_that_can_get_no_period_is_refused(lab: Lab, follower: Document, problem: str) -> None:
     lab.put(ORDERS, PAYMENTS, REPORT, job("backup", schedule=daily(3)))
     assert problem in lab.system.put_job(follower)
+
+
+@pytest.mark.parametrize(("fields", "reason", "runs"), [({}, "paused", 2), ({"once": ["day"]}, "outdated", 1)])
+def test_a_day_whose_input_is_redone_during_a_pause_is_caught_up_unless_it_is_done_only_once(
+    lab: Lab, fields: Document, reason: str, runs: int
+) -> None:
+    lab.put(ORDERS, REPORT | fields)
+    lab.until("03-02T03")
+    lab.system.pause_job("report")
+    lab.hand("orders", "03-01", again=True)
+    assert lab.open("report") == {"03-01": reason}
+    lab.system.check_store()
+    lab.system.resume_job("report")
+    lab.repair()
+    assert lab.did("report") == ["03-01"] * runs
+    lab.system.check_store()
