@@ -4,8 +4,8 @@ from common.domain.errors import InvalidJob
 from common.domain.rights import Role
 from common.features.audit.recording import Audited, followers_option
 from common.features.operations.declarations import From, Operations, changes, reads
+from common.features.schedules.backfill_times import times_to_fill
 from common.features.schedules.operations import PATH as SCHEDULE_PATH
-from common.features.schedules.operations import StoreSchedules
 from common.features.schedules.stage5 import stored_calendars
 from common.text.phrases import phrase
 from stage5_ops.automation.jobs.store import JobStore
@@ -70,7 +70,7 @@ class StoreBackfills(Operations):
         (record,) = self._store.schedules([schedule_id])
         if record is None:
             return None
-        period, missing = StoreSchedules(self._store).times_to_fill(record, first, last)
+        period, missing = times_to_fill(self._store, record, first, last)
         return ScheduleBackfill(self._store, record, period, missing).document()
 
     def _plan(

@@ -55,7 +55,7 @@ JOB: list[Warned | Counts] = [
     Refused(
         "schedule", {**ZONE, "schedule": {"cron": "@daily"}}, "too", {**ZONE, "schedule": {"cron": "@daily", **ZONE}}
     ),
-    Refused("after", {"after": ["a", "b"]}, "the one job", {"after": {"job": "a"}}),
+    Counts("after", "it adds a way to start the job. Its leaders are checked when it is saved"),
     Warned("lateAfter", {"lateAfter": 60, **task(lateAfter=90)}, "no effect", {"lateAfter": 60, **step(lateAfter=30)}),
     Refused("notify", {**THIRD_FAILURE, **task(notify="mailto:b@example.com")}, "in one place", THIRD_FAILURE),
     Counts("hook", "it adds a way to start the job"),
