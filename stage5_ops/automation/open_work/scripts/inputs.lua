@@ -13,7 +13,6 @@
 --   isBlocked     it is not open, because it is about to start, or its input is open, is running or comes later
 --   inputChanges  counts the requests to check its inputs, so that an older check can't overwrite a newer one
 local Records = require 'stage5_ops.automation.open_work.scripts.records'
-local Time = require 'lib.time'
 
 local successes = space .. 'works:successes'
 

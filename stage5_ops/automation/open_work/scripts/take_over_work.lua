@@ -33,7 +33,8 @@ local function move_backfills()
     local schedule, time = string.match(member, '^(%S+)( .*)')
     redis.call('SADD', Records.key_of(job, 'backfills'), (schedule == old and job or schedule) .. time)
   end
-  redis.call('UNLINK', Records.key_of(old, 'backfills'), Records.key_of(old, 'for-followers'), Records.key_of(old, 'to-check'))
+  redis.call('UNLINK', Records.key_of(old, 'backfills'), Records.key_of(old, 'for-followers'),
+    Records.key_of(old, 'to-check'))
 end
 
 local function move_rule()

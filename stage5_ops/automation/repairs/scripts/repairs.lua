@@ -107,7 +107,8 @@ local function time_waits(schedule)
   local repairing, spec = hmget(schedule.key, 'repairing', 'spec')
   local job = decoded(spec).job
   local is_dated = Records.mode_of(type(job) == 'string' and job or schedule.id) ~= 'last'
-  return (is_dated or not schedule.waiting[1]) and string.find(' ' .. repairing .. ' ', ' ' .. schedule.runs[1] .. ' ', 1, true)
+  local may_wait = is_dated or not schedule.waiting[1]
+  return may_wait and string.find(' ' .. repairing .. ' ', ' ' .. schedule.runs[1] .. ' ', 1, true)
 end
 
 -- Returns the title of a manual run for the same period. If it succeeds with other values, this work is unknown.
