@@ -263,6 +263,9 @@ return function()
     entry.expires = now + tonumber(ms)
     return 1
   end
+  function commands.EXPIRE(key, seconds)
+    return commands.PEXPIRE(key, tonumber(seconds) * 1000)
+  end
   function commands.PTTL(key)
     local entry = find(key)
     return entry and (entry.expires and entry.expires - now or -1) or -2
@@ -293,6 +296,12 @@ return function()
     end
     db[key] = { kind = 'string', value = text(value), expires = expires }
     return { ok = 'OK' }
+  end
+  function commands.INCR(key)
+    local entry = find(key, 'string') or { value = 0 }
+    local value = tonumber(entry.value) + 1
+    db[key] = { kind = 'string', value = text(value), expires = entry.expires }
+    return value
   end
   function commands.STRLEN(key)
     local entry = find(key, 'string')
@@ -653,6 +662,24 @@ return function()
       end
     end
     return found
+  end
+  -- Only with WEIGHTS, and the sums of the scores.
+  function commands.ZUNIONSTORE(destination, count, ...)
+    local args, members, sums = { ... }, {}, {}
+    count = tonumber(count)
+    assert(args[count + 1] == 'WEIGHTS', 'ZUNIONSTORE needs WEIGHTS here')
+    for i = 1, count do
+      local set = find(args[i], 'zset')
+      for _, member in ipairs(set and set.order or {}) do
+        members[#members + 1] = not sums[member] and member or nil
+        sums[member] = (sums[member] or 0) + set.scores[member] * tonumber(args[count + 1 + i])
+      end
+    end
+    commands.DEL(destination)
+    for _, member in ipairs(members) do
+      commands.ZADD(destination, sums[member], member)
+    end
+    return #members
   end
   function commands.ZCARD(key)
     local set = find(key, 'zset')

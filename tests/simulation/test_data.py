@@ -54,6 +54,8 @@ COMMANDS: dict[str, tuple[Any, ...]] = {
     "ZREMRANGEBYSCORE": (KEYS, LIMITS, LIMITS),
     "GET": (KEYS,),
     "SET": (KEYS, NAMES),
+    "INCR": (("count",),),
+    "EXPIRE": (KEYS, ("1000",)),
     "APPEND": (KEYS, NAMES),
     "STRLEN": (KEYS,),
     "GETRANGE": (KEYS, RANKS, RANKS),
@@ -86,6 +88,16 @@ def test_every_command_answers_a_script_as_in_redis(redis: Redis, simulated: Sim
             continue
         asked = f"{number}: {' '.join(words)}"
         assert (asked, simulated.script(SCRIPT, [], words)) == (asked, redis.eval(SCRIPT, 0, *words))
+
+
+def test_a_union_has_the_weighted_sums_as_in_redis(redis: Redis, simulated: SimulatedRedisServer) -> None:
+    for command in (
+        "ZADD a 1 x 2 y",
+        "ZADD b 3 y 4 z",
+        "ZUNIONSTORE a 3 a b c WEIGHTS 2 1 0",
+        "ZRANGE a 0 -1 WITHSCORES",
+    ):
+        assert simulated.script(SCRIPT, [], command.split()) == redis.eval(SCRIPT, 0, *command.split())
 
 
 @pytest.mark.parametrize("limit", [[], ["LIMIT", "0", "1"]])
