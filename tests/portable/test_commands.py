@@ -77,6 +77,7 @@ WITH_A_SERVER = {
     "job resume greet": 0,
     "job close greet --note done": 3,
     "job days": 0,
+    "backfill unknown --days 2026-12": 3,
     "hook deliveries greet": 0,
     "hook send greet < value": 4,
     "secret add key < value": 0,

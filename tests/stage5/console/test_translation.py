@@ -52,7 +52,7 @@ MADE = {
 SHOW_SOME = {
     f"once.{state}"
     for state in ("done", "running", "partial", "interrupted", "other", "closed", "unknown", "forgotten")
-}
+} | {"once.outdated", "once.input"}
 """Ids of the refusals in gate.lua. They share five values, which programs read, and a text need not show them."""
 ENGLISH = re.compile(r"\b(?:is|are|must|should|has|have|the|no|at|it|like)\b")
 AGENTS = (

@@ -84,8 +84,9 @@ class BackfillPlanner:
                 "{} keeps track of at most {} open times, and would have {}. "
                 "Backfill a shorter range, or first repair or close its open work"
             )
-            counts = (f"{MOST_OPEN_TIMES:,}", f"{open_records + new_records:,}")
-            raise InvalidJob(phrase("backfills.many-times", english, self.rule.job_id, *counts))
+            most = f"{MOST_OPEN_TIMES:,}"
+            count = f"{open_records + new_records:,}"
+            raise InvalidJob(phrase("backfills.many-times", english, self.rule.job_id, most, count))
 
     def _due_at(self, expected: Expected) -> float:
         """Work that no schedule asks for is due at the start of its period."""

@@ -32,7 +32,9 @@ class Range(NamedTuple):
             english = "days: {} is not a valid range. Write 2026-12-01..2026-12-31, 2026-12, or 2026-12-01T05:00Z"
             raise InvalidJob(phrase("backfills.range", english, repr(text[:60])))
         if start_of(found.first) >= start_of(moved(found.last, 1)):
-            raise InvalidJob(phrase("backfills.reversed", "days: {} is later than {}; swap them", *found))
+            raise InvalidJob(
+                phrase("backfills.reversed", "days: {} is later than {}; swap them", found.first, found.last)
+            )
         return found
 
     @property

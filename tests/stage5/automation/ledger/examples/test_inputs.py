@@ -333,6 +333,17 @@ def test_a_definition_that_can_get_no_period_is_refused(lab: Lab, follower: Docu
     assert problem in lab.system.put_job(follower)
 
 
+def test_the_advised_parameters_give_both_jobs_a_period(lab: Lab) -> None:
+    backup = job("backup", schedule=daily(3))
+    check = job("check", after=["orders", "backup"])
+    lab.put(ORDERS, backup)
+    assert "`day: {type: date}`" in lab.system.put_job(check)
+    assert "`day: {type: date, default: yesterday}`" in lab.system.put_job(check | {"params": DAY})
+    lab.put(backup | {"params": YESTERDAY}, check | {"params": DAY})
+    lab.until("03-02T04")
+    assert lab.did("check") == ["03-01"]
+
+
 @pytest.mark.parametrize(("fields", "reason", "runs"), [({}, "paused", 2), ({"once": ["day"]}, "outdated", 1)])
 def test_a_day_whose_input_is_redone_during_a_pause_is_caught_up_unless_it_is_done_only_once(
     lab: Lab, fields: Document, reason: str, runs: int
