@@ -62,7 +62,7 @@ def test_the_pages_of_a_release_are_written_for_a_browser(
         paths.extend(
             link for link in map(html.unescape, links) if link not in paths and not link.endswith(("/new", "/log"))
         )
-    texts["error"] = visible(browser.post("/new-job", text="jobId: a\nafter: 3").text)
+    texts["error"] = visible(browser.post("/new-job", text="jobId: a\nafter: []").text)
     assert {path: found for path, text in texts.items() if (found := LEAKS.findall(text.replace(OWN, "")))} == {}
     for path in ("/jobs/release", "/jobs/release/definition", f"/tasks/{run}.build", f"/approvals/{run}.build"):
         assert OWN in texts[path], path

@@ -132,7 +132,7 @@ def test_a_follower_waits_for_a_region_that_was_done_with_other_values_until_tha
     month.finish_families()
     assert [work.get("waitsFor") for work in month.work("mail", 1)] == ["pay", "pay"]
     closing = StoreClosing.on(month.service)
-    closing.close_work("pay", None, "paid with batch=50", ANN, june(1), ["region=eu"])
+    closing.close_work("pay", None, "paid with batch=50", ANN, june(1), {"region": "eu"})
     Followers(month.store, "manager-1").step()
     month.finish_families()
 
