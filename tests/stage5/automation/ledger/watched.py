@@ -128,7 +128,9 @@ class Watched:
         """Work that waits for the scheduler, for the run before it or for its input, is only in the table."""
         self.read_list()
         self.owe_mail()
-        unlisted = self.ledger.missing() - self.listed.keys()
+        # If dts doubts a success, it lists that work, and its follower waits for it.
+        waiting = {work._replace(job="mail") for work in self.listed if work.job == "pay"}
+        unlisted = self.ledger.missing() - self.listed.keys() - waiting
         for name, day in sorted({(work.job, work.day) for work in unlisted if may_wait}):
             cell = self.read_day(name, day)
             unlisted -= {work for work, shown in cell.items() if shown["state"] in NOT_DONE or "waitsFor" in shown}
