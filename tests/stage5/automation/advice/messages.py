@@ -134,10 +134,10 @@ FIELDS = [
         prints("/usr", PARAM_NAME="/usr"),
     ),
     Case("field.rate-as-limit", task("«limits→§2»: {bank: 9/s}"), has("task.rates.bank", "9/s")),
-    Case("effect.job-zone", "«timezone: Asia/Tokyo→»\ntask: {content: echo $TZ, «→§2»}", prints("Asia/Tokyo")),
+    Case("effect.job-zone", "«timezone: Asia/Tokyo→»\ntask: {content: echo $TZ, «→§3»}", prints("Asia/Tokyo")),
     Case("effect.password", "«params: {password: {}}→»\n" + task("«→§1: {PW: db}»"), has("task.secrets.PW", "db")),
     Case("field.returns-json", f"task: {{{FUNCTION}, returns: «text→§1»}}", has("task.returns", "json")),
-    Case("job.after-fields", "«after: build→§1»" + TASK, has("after.job", "build")),
+    Case("job.after-fields", "«after: []→§1»" + TASK, has("after.job", "orders")),
     Case("job.once-names", "«once: true→§1»\nparams: {day: {type: date}}" + TASK, has("once", ["day"])),
     Case(
         "work.once-date",

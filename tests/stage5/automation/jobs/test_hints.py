@@ -42,7 +42,7 @@ def test_notify_at_the_top_of_a_job_is_that_of_what_it_runs(api: ApiClient, fiel
         ({"task": TASK, "cron": "@daily"}, "write 'cron' inside `schedule`"),
         ({"task": TASK, "hosts": "web"}, "write 'labels' inside the task"),
         ({"task": TASK, "timeout": 5}, "write 'timeout' inside the task"),
-        ({"task": TASK, "after": "src"}, "like `after: {job: src}`"),
+        ({"task": TASK, "after": []}, "like `after: orders`"),
     ],
 )
 def test_a_word_of_another_tool_leads_to_our_field(job: dict[str, Any], hint: str) -> None:
