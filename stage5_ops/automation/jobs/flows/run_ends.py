@@ -50,7 +50,8 @@ class RunEnd:
         """Read a value of after:ends. Raises ValueError, KeyError and TypeError."""
         note = json.loads(text)
         jobs = json.loads(note["lineage"])["jobs"]
-        params, names = json.loads(note["params"]), note.get("untrusted", "")
+        params = json.loads(note["params"])
+        names = note.get("untrusted", "")
         untrusted = list(params) if names == "*" else names.split()
         starter, _, name = note["startedBy"].partition(":")
         return cls(

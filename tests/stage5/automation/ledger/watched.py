@@ -129,7 +129,8 @@ class Watched:
         self.read_list()
         self.owe_mail()
         # If dts doubts a success, it lists that work, and its follower waits for it.
-        waiting = {work._replace(job="mail") for work in self.listed if work.job == "pay"}
+        doubted = (work for work, shown in self.listed.items() if shown["reason"] == "unknown")
+        waiting = {work._replace(job="mail") for work in doubted if work.job == "pay"}
         unlisted = self.ledger.missing() - self.listed.keys() - waiting
         for name, day in sorted({(work.job, work.day) for work in unlisted if may_wait}):
             cell = self.read_day(name, day)
