@@ -5,6 +5,7 @@ import re
 import shlex
 import tempfile
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
@@ -162,10 +163,16 @@ def test_the_defaults_leak_nothing_and_a_stop_waits(host: ContainerHost) -> None
     assert json.loads(seen)["env"] == {"PGPASSWORD": "***"}
 
     until(lambda: json.loads(host.run(f"{dts} get slow --json"))["status"] == "RUNNING", WITHIN, every=1)
-    host.run("docker kill --signal TERM dts")
-    wait_for_log(host, "waiting for 1 running tasks: slow")
-    host.run("docker exec dts touch /tmp/go")
-    assert host.run("docker wait dts") == "0\n"
+    # podman refuses `exec` during a stop, so the task's file is created from outside.
+    pid = host.run("docker inspect --format '{{.State.Pid}}' dts").strip()
+    with ThreadPoolExecutor() as background:
+        stop = background.submit(host.run, "docker stop dts")
+        try:
+            wait_for_log(host, "waiting for 1 running tasks: slow")
+        finally:
+            host.run(f"touch /proc/{pid}/root/tmp/go")
+        stop.result()
+    assert host.run("docker inspect --format '{{.State.ExitCode}}' dts") == "0\n"
     host.run("docker start dts")
     task = until(lambda: json.loads(host.run(f"{dts} get slow --json")), WITHIN, every=1)
     assert (task["status"], task["attempt"]) == ("SUCCESS", 1)
