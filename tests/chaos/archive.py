@@ -8,8 +8,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-import urllib3
-
 from common.domain.query import Query
 from common.domain.status import Status
 from common.store.tasks import TaskStore
@@ -19,6 +17,7 @@ from stage5_ops.history.archive.store.backlog import read_backlog
 from tests.chaos.background import BackgroundLoad
 from tests.chaos.load import PRINT, Load, answered
 from tests.support.journal import Journal
+from tests.support.web import http_request
 
 HOLDS = "each task has its output and files, no attempt got a short input, and no list missed a task or showed it twice"
 RETENTION = 3
@@ -104,7 +103,7 @@ class ArchiveLoad(BackgroundLoad):
             yield f"the task {task_id} is {task.status}, or its long output differs"
         url, token = self._api
         path, headers = f"{url}/api/v1/tasks/{task_id}/artifacts/out/noise", {"Authorization": f"Bearer {token}"}
-        answer = urllib3.request("GET", path, headers=headers, timeout=60)
+        answer = http_request("GET", path, headers=headers)
         if answer.data != content.encode():
             yield f"the file of {task_id} differs: {answer.status} {answer.data[:300]!r}"
 

@@ -1,10 +1,10 @@
 """Workflows by the light client."""
 
 import pytest
-import urllib3
 
 from dts_client import Client, Refused
 from tests.client.backend import ApiBackend
+from tests.support.web import http_request
 
 pytestmark = pytest.mark.long
 
@@ -45,6 +45,6 @@ def test_waiting_cancelling_and_retrying_never_read_all_tasks_of_a_large_workflo
 def test_polls_leave_out_the_tasks_but_the_result_has_them(backend: ApiBackend) -> None:
     with Client(backend.url) as dts:
         dts.submit_workflow(TASKS, "w")
-        polled = urllib3.request("GET", f"{backend.url}/api/v1/workflows/w", headers={"Prefer": "return=minimal"})
+        polled = http_request("GET", f"{backend.url}/api/v1/workflows/w", headers={"Prefer": "return=minimal"})
         assert (polled.json()["tasks"], polled.json()["counts"]) == ([], {"PENDING": 2})
         assert len(dts.wait_for_workflow("w", timeout=0)["tasks"]) == 2

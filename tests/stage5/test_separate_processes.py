@@ -8,7 +8,6 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-import urllib3
 
 from dts_client import Client
 from dts_tools.lab.until import until
@@ -18,6 +17,7 @@ from tests.stage5.deployment_files import DEPLOY
 from tests.stage5.processes import start
 from tests.stage5.roles import WITHIN, roles
 from tests.support import patience
+from tests.support.web import http_request
 
 pytestmark = pytest.mark.long
 
@@ -34,8 +34,8 @@ def test_an_api_runs_no_command_until_its_operator_has_made_a_token(settings: di
         system.start("manager-1", "scheduler-1", "agent-1")
         system.start("api-1", settings={"DTS_API_TOKEN": "", "DTS_API_REQUIRE_TOKEN": "false"})
 
-        stranger = urllib3.request("POST", f"{system.url}/api/v1/tasks", json={"content": "true"})
-        page = urllib3.request("GET", f"{system.url}/tasks/new", redirect=False)
+        stranger = http_request("POST", f"{system.url}/api/v1/tasks", json={"content": "true"})
+        page = http_request("GET", f"{system.url}/tasks/new", redirect=False)
         assert (stranger.status, page.headers["Location"].partition("?")[0]) == (401, "/login")
 
         advice = until(lambda: re.search(r"no token yet.*: dts (.*) URL", system.log("api-1")), WITHIN)

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import urllib3
 
 from dts_tools.lab.ports import LOOPBACK, free_ports
 from dts_tools.lab.until import until
 from tests.client.generated.tools import EXAMPLE, MAVEN, QUICK_JVM, TSC, run
 from tests.stage5.agents.joined.servers import Site
 from tests.support.quiet_schedules import postponed
+from tests.support.web import http_request
 
 pytestmark = pytest.mark.needs("javac", "mvn", "npm")
 
@@ -67,7 +67,7 @@ class Billing:
 
     def post(self, path: str, token: str) -> Any:
         url = f"http://{LOOPBACK}:{self.port}{path}"
-        return urllib3.request("POST", url, headers={"Authorization": f"Bearer {token}"}, timeout=60).json()
+        return http_request("POST", url, headers={"Authorization": f"Bearer {token}"}).json()
 
     def dts(self, *words: str | Path, given: str = "") -> str:
         done = self.site.server.run(*words, given=given)

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 import rpyc
-import urllib3
 
 from dts_tools.course.servers import Servers, private_servers
 from dts_tools.demo.engine.texts import load
@@ -26,6 +25,7 @@ from tests.support.doc_pages import ROOT
 from tests.support.macos import DTS, run_on_macos
 from tests.support.needs import skip_or_fail
 from tests.support.selection import first_in_ci
+from tests.support.web import http_request
 
 pytestmark = pytest.mark.long
 
@@ -130,7 +130,7 @@ def test_stage_4_refuses_strangers_and_bad_requests(servers: Servers, tmp_path: 
     with playground_on(servers, 4, tmp_path) as running:
         running.start_all(["manager-1", "api-1", "agent-1"])
         prompt, url = Prompt(running), running.settings["DTS_API_URL"]
-        assert urllib3.request("POST", f"{url}/api/v1/tasks", json={"content": "true"}).status == 401
+        assert http_request("POST", f"{url}/api/v1/tasks", json={"content": "true"}).status == 401
         assert [prompt.answer(line)[:3] for line in ("post []", 'post {"content": 1}', "get x")] == [
             "400",
             "400",

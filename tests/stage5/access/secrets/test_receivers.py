@@ -15,6 +15,7 @@ from tests.stage5.agents.joined.servers import Site
 from tests.stage5.automation.notifications.receiver import WebhookReceiver, receiving
 from tests.stage5.console.login import log_in
 from tests.support.live_files import files_with
+from tests.support.web import http_request
 
 KEY = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 FAILS = {"content": "exit 3"}
@@ -61,7 +62,7 @@ def call(site: Site, method: str, path: str, body: Any = None) -> Any:
 def console_pages(site: Site, token: str, *paths: str) -> list[str]:
     """Log in to the console, and return these pages."""
     session = {"Cookie": log_in(site.url.removeprefix("http://"), token)}
-    return [urllib3.request("GET", site.url + path, headers=session).data.decode() for path in paths]
+    return [http_request("GET", site.url + path, headers=session).data.decode() for path in paths]
 
 
 def tried(site: Site, about: str) -> dict[str, Any]:

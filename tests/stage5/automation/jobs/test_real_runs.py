@@ -3,12 +3,12 @@
 from typing import Any
 
 import pytest
-import urllib3
 
 from dts_client import Client, Status
 from dts_client.errors import NotAllowed
 from stage5_ops.hosting.backup.selection import KeySelection
 from tests.stage5.agents.joined.servers import Site
+from tests.support.web import http_request
 
 pytestmark = pytest.mark.long
 
@@ -65,7 +65,7 @@ def test_an_operator_writes_jobs_but_none_with_secrets(site: Site) -> None:
 def test_a_workflow_is_awaited_and_doctor_and_backups_know_its_keys(site: Site) -> None:
     _put(site, "flow", {"workflow": {"tasks": {"a": {"content": "true"}, "b": {"content": "true", "needs": ["a"]}}}})
     headers = {"Authorization": f"Bearer {site.server.token}", "Prefer": "wait=60"}
-    ended = urllib3.request("POST", f"{site.url}/api/v1/jobs/flow/runs", headers=headers, timeout=90)
+    ended = http_request("POST", f"{site.url}/api/v1/jobs/flow/runs", headers=headers, timeout=90)
     assert (ended.status, ended.json()["status"]) == (201, "SUCCESS")
     with site.store() as store:
         names = store.redis.keys("job*")

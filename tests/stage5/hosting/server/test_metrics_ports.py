@@ -3,11 +3,11 @@
 from pathlib import Path
 
 import pytest
-import urllib3
 
 from dts_tools.lab.ports import LOOPBACK, free_ports, reserve
 from dts_tools.lab.until import until
 from tests.stage5.agents.joined.servers import Site
+from tests.support.web import http_request
 
 
 @pytest.mark.long
@@ -22,4 +22,4 @@ def test_a_fixed_port_is_the_first_of_three(tmp_path: Path) -> None:
 
         until(lambda: targets() == [f"dts.internal:{port}" for port in (9464, 9465, 9466)])
         for port, role in enumerate(("api", "manager", "scheduler"), first):
-            assert f'role="{role}"' in urllib3.request("GET", f"http://{LOOPBACK}:{port}/metrics").data.decode()
+            assert f'role="{role}"' in http_request("GET", f"http://{LOOPBACK}:{port}/metrics").data.decode()

@@ -19,6 +19,7 @@ from tests.stage5.hosting.server.running import QUICK, ServerProcess, runs
 from tests.stage5.processes import AS_INSTALLED
 from tests.support.certificates import create_certificate
 from tests.support.control_groups import own_group, starting_in
+from tests.support.web import http_request
 
 
 @pytest.fixture
@@ -39,7 +40,7 @@ def test_the_server_runs_a_task_and_leaves_no_process_when_it_stops(server: Serv
     server.wrapper = AS_INSTALLED
     with server.start().client() as client:
         assert client.run("true").status is Status.SUCCESS
-    assert urllib3.request("GET", f"{server.url}/api/v1/tasks").status == 401
+    assert http_request("GET", f"{server.url}/api/v1/tasks").status == 401
     assert stat.S_IMODE(server.data.stat().st_mode) == 0o700
     assert stat.S_IMODE((server.data / "admin-token").stat().st_mode) == 0o600
     assert not server.part("valkey-server").net_connections("inet")
@@ -73,7 +74,7 @@ def test_each_part_that_dies_is_started_again(server: ServerProcess) -> None:
     def serves() -> bool:
         # The new API listens only some time after its process has started.
         with suppress(urllib3.exceptions.MaxRetryError):
-            return urllib3.request("GET", f"{server.url}/readyz").status == 200
+            return http_request("GET", f"{server.url}/readyz").status == 200
         return False
 
     server.env |= QUICK
@@ -129,7 +130,7 @@ def test_without_any_token_it_stays_closed_and_the_directory_gives_a_new_one(ser
     server.start("--no-agent")
     for token in ("", server.token, of_the_shell):
         headers = {"Authorization": f"Bearer {token}"} if token else {}
-        assert urllib3.request("GET", f"{server.url}/api/v1/tasks", headers=headers).status == 401
+        assert http_request("GET", f"{server.url}/api/v1/tasks", headers=headers).status == 401
     with Client(server.url, json.loads(made.stdout)["token"]) as client:
         assert list(client.tasks()) == []
 

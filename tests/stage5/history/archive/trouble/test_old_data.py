@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import urllib3
 
 from common.transports.redis.client import connect
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage5.roles import WITHIN, Roles, roles
 from tests.support.admin import AS_ADMIN
+from tests.support.web import http_request
 from tests.upgrade.conftest import SETTINGS, SourceOf
 
 pytestmark = pytest.mark.long
@@ -70,7 +70,7 @@ def paths(system: Roles) -> Iterator[str]:
 def answers(system: Roles, wanted: list[str]) -> dict[str, Any]:
     found = {}
     for path in wanted:
-        answer = urllib3.request("GET", f"{system.url}/api/v1{path}", headers=AS_ADMIN, timeout=WITHIN)
+        answer = http_request("GET", f"{system.url}/api/v1{path}", headers=AS_ADMIN)
         assert answer.status == 200, (path, answer.data)
         found[path] = json.loads(answer.data) if "json" in answer.headers["Content-Type"] else answer.data
     return found
