@@ -21,6 +21,7 @@ from dts_tools.lab.errors import MissingServer
 
 FIRST_RELEASE = "b60d140"
 NEWEST_REDIS = Path.home() / ".cache/dts/newest-redis/bin/redis-server"
+GECKODRIVER = Path.home() / ".cache/dts/geckodriver/bin/geckodriver"
 PROGRAMS = {
     "busybox": "busybox-static",
     "bwrap": "bubblewrap",
@@ -28,6 +29,7 @@ PROGRAMS = {
     "cc": "gcc libc6-dev",
     "curl": "curl",
     "debootstrap": "debootstrap",
+    "firefox-esr": "firefox-esr",
     "git": "git",
     "ip": "iproute2",
     "iptables": "iptables",
@@ -71,6 +73,10 @@ OTHERS: dict[str, tuple[Callable[[], bool], str]] = {
     "newest Redis": (
         NEWEST_REDIS.exists,
         f"micromamba create --prefix {NEWEST_REDIS.parents[1]} --channel conda-forge redis-server",
+    ),
+    "geckodriver": (
+        GECKODRIVER.exists,
+        f"micromamba create --prefix {GECKODRIVER.parents[1]} --channel conda-forge geckodriver",
     ),
     "git history": (
         lambda: _succeeds("git", "cat-file", "-e", FIRST_RELEASE),

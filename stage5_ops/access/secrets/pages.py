@@ -1,7 +1,7 @@
 """Secrets in the console. A value is never put into a page, not even into a form that was refused."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from flask import Response, request
 
@@ -17,20 +17,21 @@ from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.console.formats import quote_code
+from stage5_ops.console.merging import CHANGED_MEANWHILE, Merge, merge, seen_texts
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.translation import translated
 
 _SHOWN = ("name", "jobs", "labels", "anyTask", "editing", "trim")
 """The fields of the form that may be shown again."""
+_ACCESS = ("jobs", "labels", "anyTask")
 
 
 def show_secrets(visit: PageRequest) -> Response:
     """Show the secrets, and a form for a new one or for the one in `edit`."""
     secrets, form = _secrets(visit), dict.fromkeys(_SHOWN, "")
     if edited := next((secret for secret in secrets if secret["name"] == request.args.get("edit")), None):
-        labels = ", ".join(f"{name}={value}" for name, value in edited["labels"].items())
-        form |= {"name": edited["name"], "jobs": ", ".join(edited["jobs"]), "labels": labels, "editing": "1"}
-        form["anyTask"] = "1" if edited["anyTask"] else ""
+        stored = _texts(edited)
+        return _page(visit, 200, secrets, form | stored | {"name": edited["name"], "editing": "1"}, seen=stored)
     return _page(visit, 200, secrets, form)
 
 
@@ -46,17 +47,24 @@ def show_secret(visit: PageRequest) -> Response:
 def put_secret(visit: PageRequest) -> Response:
     """Create or change a secret."""
     form, secrets = {field: request.form.get(field, "").strip()[:5000] for field in _SHOWN}, _secrets(visit)
-    name = form["name"]
+    name, seen = form["name"], seen_texts()
+    current = next((_texts(secret) for secret in secrets if secret["name"] == name), {})
+    if seen and not current:
+        return _page(visit, CHANGED_MEANWHILE, secrets, form | {"editing": ""}, wrong=visit.words("merge.removed"))
+    merged = _merged(visit, current | seen, form, current)
+    if form["editing"] and merged.conflicts:
+        return _page(visit, CHANGED_MEANWHILE, secrets, form | merged.fields, seen=current, merge=merged)
     try:
         check_name(name)
-        if not form["editing"] and any(secret["name"] == name for secret in secrets):
+        if not form["editing"] and current:
             raise SecretError(phrase("secret.taken", "the secret {} exists already; choose Edit to change it", name))
-        stored = StoreSecrets.on(visit.context.service).put_secret(name, _change(form), visit.by)
+        changed = [field for field in _ACCESS if merged.fields[field] != current.get(field)]
+        stored = StoreSecrets.on(visit.context.service).put_secret(name, _change(form, changed), visit.by)
         if stored is None:
             raise SecretError(phrase("secret.no-value", "a new secret needs a value"))
     except Rejected as error:
-        return _page(visit, 422, secrets, form, str(error))
-    messages = [FlashMessage("secrets.stored", values={"name": name, "version": stored["version"]})]
+        return _page(visit, 422, secrets, form, seen=seen, wrong=str(error))
+    messages = [FlashMessage("secrets.stored", values={"name": name, "version": stored["version"]}), *merged.messages]
     if not (stored["jobs"] or stored["anyTask"] or stored.get("projects")):
         messages.append(FlashMessage("secrets.unusable", "note"))
     for warning in stored.get("warnings", ()):
@@ -78,7 +86,27 @@ def remove_secret(visit: PageRequest) -> Response:
     return visit.then("/secrets", FlashMessage("secrets.removed", values={"name": name}))
 
 
-def _change(form: Mapping[str, str]) -> SecretChange:
+def _texts(secret: ListedSecret) -> dict[str, str]:
+    """Return the fields of the form for a stored secret. The version stands for its value."""
+    return {
+        "jobs": ", ".join(secret["jobs"]),
+        "labels": ", ".join(f"{name}={value}" for name, value in secret["labels"].items()),
+        "anyTask": "1" if secret["anyTask"] else "",
+        "version": str(secret["version"]),
+    }
+
+
+def _has_value() -> bool:
+    return bool(request.form.get("value") or request.form.get("lines"))
+
+
+def _merged(visit: PageRequest, seen: Mapping[str, str], form: Mapping[str, str], current: Mapping[str, str]) -> Merge:
+    version = visit.words("secrets.new-value") if _has_value() else seen.get("version", "")
+    return merge(seen, {field: form[field] for field in _ACCESS} | {"version": version}, current)
+
+
+def _change(form: Mapping[str, str], changed: Sequence[str]) -> SecretChange:
+    """Return the value and the changed fields of the form. The others stay as they are stored."""
     # Browsers send the lines of a text area with CRLF.
     line, lines = request.form.get("value", ""), request.form.get("lines", "").replace("\r\n", "\n")
     if line and lines:
@@ -95,7 +123,8 @@ def _change(form: Mapping[str, str]) -> SecretChange:
     value = line or lines or None
     if value and form["trim"]:
         value = trimmed(value)
-    return SecretChange.of({"value": value, "anyTask": bool(form["anyTask"]), **access})
+    fields = {"anyTask": bool(form["anyTask"]), **access}
+    return SecretChange.of({"value": value} | {field: fields[field] for field in changed})
 
 
 def _secrets(visit: PageRequest) -> list[ListedSecret]:
@@ -103,11 +132,12 @@ def _secrets(visit: PageRequest) -> list[ListedSecret]:
 
 
 def _page(
-    visit: PageRequest, status: int, secrets: list[ListedSecret], form: Mapping[str, str], wrong: str = ""
+    visit: PageRequest, status: int, secrets: list[ListedSecret], form: Mapping[str, str], **values: object
 ) -> Response:
     confidential = is_confidential(request.environ)
+    values["had_value"] = _has_value()
     return visit.page(
-        "secrets.html", status, live=False, secrets=secrets, form=form, wrong=wrong, confidential=confidential
+        "secrets.html", status, live=False, secrets=secrets, form=form, confidential=confidential, **values
     )
 
 

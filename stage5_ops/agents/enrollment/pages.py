@@ -28,6 +28,7 @@ from stage5_ops.agents.enrollment.operations import (
     relabel,
 )
 from stage5_ops.base.image import RUN_AGENT, in_image
+from stage5_ops.console.merging import CHANGED_MEANWHILE, merge, seen_texts
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.security import origin, safe_return_path
 
@@ -85,20 +86,24 @@ def revoke_agent(visit: PageRequest) -> Response:
 def show_labels(visit: PageRequest) -> Response:
     """Show the form for the labels of a joined agent."""
     agent = parse_path({"agent": visit.path["agent"]})["agent"]
-    if (labels := _labels_of(visit, agent)) is None:
-        raise _not_joined(agent)
-    return visit.page("labels.html", live=False, agent=agent, labels=labels, before=labels, wrong=False)
+    labels = _labels_of(visit, agent)
+    return visit.page("labels.html", live=False, agent=agent, labels=_format_labels(labels), seen=labels)
 
 
 def change_labels(visit: PageRequest) -> Response:
     """Store only what was edited in the form, so that it does not undo a change by somebody else."""
     agent = parse_path({"agent": visit.path["agent"]})["agent"]
-    before, labels = request.form.get("before", ""), request.form.get("labels", "")
+    seen, typed = seen_texts(), request.form.get("labels", "")
+    current = _labels_of(visit, agent)
     try:
-        old, new = _parse_labels(before), _parse_labels(labels)
-        change = LabelChange(labels=dict(new.items() - old.items()), remove=sorted(old.keys() - new.keys()))
+        merged = merge(seen, _parse_labels(typed), current)
+        wanted = merged.fields
+        change = LabelChange(labels=dict(wanted.items() - current.items()), remove=sorted(current.keys() - wanted))
     except ValueError:
-        return visit.page("labels.html", 422, live=False, agent=agent, labels=labels, before=before, wrong=True)
+        return visit.page("labels.html", 422, live=False, agent=agent, labels=typed, seen=seen, wrong=True)
+    if merged.conflicts:
+        shown = {"labels": _format_labels(wanted), "seen": current, "merge": merged}
+        return visit.page("labels.html", CHANGED_MEANWHILE, live=False, agent=agent, **shown)
     lent = any(loan["agent"] == agent and loan["accepted"] for loan in loans_of(visit.context.service))
     try:
         if relabel(visit.context.service, agent, change, visit.by) is None:
@@ -106,19 +111,19 @@ def change_labels(visit: PageRequest) -> Response:
     except LabelsRefused as error:
         raise Problem(LABELS_REFUSED, error.args[0]) from None
     done = "join.relabelled-lent" if lent and change.labels else "join.relabelled"
-    return visit.then(f"/agents/{agent}", FlashMessage(done, values={"agent": agent}))
+    return visit.then(f"/agents/{agent}", FlashMessage(done, values={"agent": agent}), *merged.messages)
 
 
 def _not_joined(agent: str) -> Problem:
     return Problem(NOT_FOUND, phrase("page.not-joined", "no agent has joined as {}", repr(agent)))
 
 
-def _labels_of(visit: PageRequest, name: str) -> str | None:
-    """Return the labels of a joined agent as a form shows them."""
+def _labels_of(visit: PageRequest, name: str) -> Mapping[str, str]:
+    """Return the labels of a joined agent. Raises Problem if there is none."""
     for agent in Enrollment.on(visit.context.service).list_joined_agents():
         if agent["agent"] == name:
-            return _format_labels(agent["labels"])
-    return None
+            return agent["labels"]
+    raise _not_joined(name)
 
 
 def _format_labels(labels: Mapping[str, str]) -> str:

@@ -1,7 +1,9 @@
 """Calendars in the console: a list, and each with the months of a year."""
 
 from calendar import monthrange
+from collections.abc import Mapping
 from datetime import date
+from typing import cast
 
 from flask import Response, request
 
@@ -13,16 +15,17 @@ from common.text.phrases import find_phrase, phrase
 from stage4_api.api.problems import BAD_QUERY, Problem
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.calendars.documents import CalendarShown
-from stage5_ops.automation.calendars.editing import MARKS, changed, marked, parse_days
+from stage5_ops.automation.calendars.editing import MARKS, Mark, changed, marked, parse_days
 from stage5_ops.automation.calendars.expiry import utc_day
 from stage5_ops.automation.calendars.model import Calendar, check_name
 from stage5_ops.automation.calendars.operations import StoreCalendars, still_used
 from stage5_ops.automation.calendars.routes import unknown
+from stage5_ops.console.merging import CHANGED_MEANWHILE, Merge, merge, seen_texts
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.sources import refuse_if_applied
 
 YEARS = range(1970, 2200)
-FORM = ("first", "last", "mark", "name", "validUntil", "revision")
+FORM = ("first", "last", "mark", "name", "validUntil")
 
 
 def list_calendars(visit: PageRequest, wrong: str = "") -> Response:
@@ -55,22 +58,63 @@ def change(visit: PageRequest) -> Response:
     found, year = _found(visit), _year(visit)
     refuse_if_applied(visit, found)
     name, given = found["calendarId"], {field: trimmed(request.form.get(field, "")) for field in FORM}
+    calendar, current = Calendar.of_document(found), _texts(Calendar.of_document(found))
+    seen = seen_texts() or current
     try:
-        wanted = changed(Calendar.of_document(found), validUntil=given["validUntil"] or None)
-        if given["first"] or given["last"]:
-            if (mark := given["mark"]) not in MARKS:
-                raise InvalidCalendar(phrase("calendar.mark", "choose what these days are"))
-            days = parse_days("/".join(filter(None, (given["first"], given["last"]))))
-            wanted, year = marked(wanted, days, mark, given["name"]), days[0].year
-        put, seen = StoreCalendars.on(visit.context.service).put_calendar, given["revision"] or found["revision"]
-        done = retry_once(lambda: put(name, wanted.document(), visit.by, seen))
+        days = _typed_days(given)
+        wanted = marked(calendar, days, cast(Mark, given["mark"]), given["name"])
+        merged = _merged(visit, seen, current, _texts(wanted) | {"validUntil": given["validUntil"]}, days)
+        if merged.conflicts:
+            shown = given | {"validUntil": merged.fields["validUntil"]}
+            return _page(visit, found, year, CHANGED_MEANWHILE, given=shown, merge=merged)
+        document = changed(wanted, validUntil=merged.fields["validUntil"] or None).document()
+        put = StoreCalendars.on(visit.context.service).put_calendar
+        done = retry_once(lambda: put(name, document, visit.by, found["revision"]))
     except InvalidCalendar as error:
-        return _page(visit, found, year, str(error))
-    message = FlashMessage("calendars.saved") if done.answer.done else FlashMessage("calendars.conflict", "note")
+        return _page(visit, found, year, 422, given=given, seen=seen, wrong=str(error))
+    if not done.answer.done:
+        # Somebody has changed it in this very moment.
+        return _page(visit, _found(visit), year, CHANGED_MEANWHILE, given=given, seen=seen, merge=merged)
+    message, year = FlashMessage("calendars.saved"), days[0].year if days else year
     for warning, note in (("calendar.shared", "calendars.shared"), ("calendar.of-schedule", "calendars.moved-run")):
         if any(find_phrase(text, warning) for text in (done.document or {}).get("warnings", ())):
             message = FlashMessage(note, "note")
-    return visit.then(f"/calendars/{name}?year={min(max(year, YEARS[0]), YEARS[-1])}", message)
+    return visit.then(f"/calendars/{name}?year={min(max(year, YEARS[0]), YEARS[-1])}", message, *merged.messages)
+
+
+def _typed_days(given: Mapping[str, str]) -> list[date]:
+    """Return the days that the form marks. Raises InvalidCalendar."""
+    if not (given["first"] or given["last"]):
+        return []
+    if given["mark"] not in MARKS:
+        raise InvalidCalendar(phrase("calendar.mark", "choose what these days are"))
+    return parse_days("/".join(filter(None, (given["first"], given["last"]))))
+
+
+def _texts(calendar: Calendar) -> dict[str, str]:
+    """Return what the form can change: validUntil, and the mark and the name of each marked day."""
+    texts = {"validUntil": str(calendar.last_valid_day or "")}
+    for mark, names in (("holiday", calendar.holiday_names), ("workday", calendar.workday_names)):
+        texts |= {str(day): f"{mark} {name}" for day, name in names.items()}
+    return texts
+
+
+def _merged(
+    visit: PageRequest, seen: Mapping[str, str], current: Mapping[str, str], mine: Mapping[str, str], days: list[date]
+) -> Merge:
+    """Merge validUntil and the typed days. The other days stay as they are stored."""
+
+    def in_words(texts: Mapping[str, str]) -> dict[str, str]:
+        fields = {"validUntil": texts.get("validUntil", "")}
+        for day in map(str, days):
+            mark, _, name = texts.get(day, "usual").partition(" ")
+            fields[day] = f"{visit.words.get(f'daymark.{mark}', mark)} {name}".strip()
+        return fields
+
+    before, theirs = in_words(seen), in_words(current)
+    # A typed day is a change even if the user has seen it with that mark, so it conflicts with any other change.
+    unchanged = {name: text for name, text in before.items() if name == "validUntil" or text == theirs[name]}
+    return merge(unchanged, in_words(mine), theirs)
 
 
 def delete(visit: PageRequest) -> Response:
@@ -80,7 +124,7 @@ def delete(visit: PageRequest) -> Response:
     name = found["calendarId"]
     done = retry_once(lambda: StoreCalendars.on(visit.context.service).delete_calendar(name, visit.by))
     if done.answer is Answer.FENCED:
-        return _page(visit, found, _year(visit), still_used((done.document or {})["schedules"]))
+        return _page(visit, found, _year(visit), 422, wrong=still_used((done.document or {})["schedules"]))
     return visit.then("/calendars", FlashMessage("calendars.deleted", values={"name": name}))
 
 
@@ -102,12 +146,13 @@ def _year(visit: PageRequest) -> int:
     return int(text)
 
 
-def _page(visit: PageRequest, found: CalendarShown, year: int, wrong: str = "") -> Response:
+def _page(visit: PageRequest, found: CalendarShown, year: int, status: int = 200, **values: object) -> Response:
     calendar = Calendar.of_document(found)
+    values = {"given": {}, "seen": _texts(calendar)} | values
     months = [[date(year, month, day + 1) for day in range(monthrange(year, month)[1])] for month in range(1, 13)]
     return visit.page(
         "calendar.html",
-        422 if wrong else 200,
+        status,
         found=found,
         calendar=calendar,
         year=year,
@@ -115,8 +160,7 @@ def _page(visit: PageRequest, found: CalendarShown, year: int, wrong: str = "") 
         months=months,
         listed=[day for month in months for day in month if calendar.kind_of(day) in ("holiday", "workday")],
         today=utc_day(visit.context.clock.time()),
-        wrong=wrong,
-        given=request.form,
+        **values,
     )
 
 
@@ -124,6 +168,6 @@ PAGES = [
     PageRoute("GET", "/calendars", role_of(StoreCalendars.calendars), list_calendars, menu="calendars"),
     PageRoute("POST", "/calendars", role_of(StoreCalendars.put_calendar), create),
     PageRoute("GET", "/calendars/<calendar_id>", role_of(StoreCalendars.calendar), show),
-    PageRoute("POST", "/calendars/<calendar_id>", role_of(StoreCalendars.put_calendar), change),
+    PageRoute("POST", "/calendars/<calendar_id>", role_of(StoreCalendars.put_calendar), change, tall=True),
     PageRoute("POST", "/calendars/<calendar_id>/delete", role_of(StoreCalendars.delete_calendar), delete),
 ]

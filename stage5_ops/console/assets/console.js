@@ -237,14 +237,6 @@ const tickAll = () => {
   };
 };
 
-// After Back or Reload, a browser restores ticks by their position, where a list may have another row by then.
-// So it must not remember any tick of a form with such a list. Typed text, and the ticks of other forms, come back.
-const LIST_TICK = ":is(li, tr, .tick) [type=checkbox], [type=checkbox][name=schedule]";
-const forgetTicks = () => {
-  const forms = new Set([...document.querySelectorAll(LIST_TICK)].map((box) => box.form));
-  for (const box of document.querySelectorAll("[type=checkbox]")) if (forms.has(box.form)) box.autocomplete = "off";
-};
-
 // A double click would send a form twice, and show only the second answer: that nothing was left to do.
 const ignoreSecondClick = (event) => {
   if (event.detail > 1 && event.target.closest("form[method=post] button:not([type=button])")) event.preventDefault();
@@ -341,7 +333,6 @@ document.addEventListener("submit", (event) => {
 });
 document.addEventListener("click", ignoreSecondClick);
 document.addEventListener("fresh", tickAll);
-document.addEventListener("fresh", forgetTicks);
 document.addEventListener("change", choose);
 document.addEventListener("change", tickFollowers);
 addEventListener("pageshow", tickFollowers);
@@ -364,7 +355,6 @@ for (const button of document.querySelectorAll("[data-copy]")) {
   button.onclick = () => copy(document.getElementById(button.dataset.copy)) && (button.textContent = button.dataset.done);
 }
 tickAll();
-forgetTicks();
 localize(document);
 openOutput();
 fitOutput();

@@ -15,6 +15,7 @@ from common.text.phrases import phrase
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.access.members import members
 from stage5_ops.automation.open_work.console.pages import missing_runs_in
+from stage5_ops.console.merging import CHANGED_MEANWHILE, merge, seen_texts
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute, redirect_to
 from stage5_ops.system.projects.operations import ProjectShown, StoreProjects
 
@@ -31,39 +32,60 @@ def list_projects(visit: PageRequest) -> Response:
     return visit.page("projects.html", projects=projects, counts=counts, missing=missing)
 
 
-def show_project(visit: PageRequest, wrong: str = "") -> Response:
-    """Show a project. `wrong` says why its form was refused."""
+def show_project(visit: PageRequest) -> Response:
+    """Show a project."""
+    project = _found(visit)
+    return _page(visit, project, 200, typed=_texts(project), seen=_texts(project))
+
+
+def _found(visit: PageRequest) -> ProjectShown:
     project_id = visit.path["project_id"]
     project = StoreProjects.on(_service(visit, "")).project(project_id)
     if project is None:
         raise Problem(NOT_FOUND, phrase("project.no-page", "there is no project {}", repr(project_id[:100])))
+    return project
+
+
+def _texts(project: ProjectShown) -> dict[str, str]:
+    """Return the fields of the form for a stored project."""
+    urls = [receiver["url"] for receiver in list_receivers(project["notify"])]
+    return {"notify": " ".join(urls)} | {name: str(project.get(name) or "") for name in QUOTAS}
+
+
+def _page(visit: PageRequest, project: ProjectShown, status: int, **values: object) -> Response:
+    project_id = project["projectId"]
     service, is_admin = _service(visit, project_id), visit.may(Role.ADMIN, project_id)
     return visit.page(
         "project.html",
-        422 if wrong else 200,
+        status,
         project=project,
         counts=service.counts(),
         missing=_missing(visit, project_id),
         agents=service.agents(),
         members=members(service, project_id, visit.console.access) if is_admin else None,
-        wrong=wrong,
-        typed=request.form,
+        **values,
     )
 
 
 def change_project(visit: PageRequest) -> Response:
-    """Store the fields of the form. An empty field gets its default."""
-    project_id = visit.path["project_id"]
-    texts = {name: request.form[name].strip() for name in ("notify", *QUOTAS) if name in request.form}
+    """Store the fields that were changed in the form. An empty field gets its default."""
+    project = _found(visit)
+    project_id, current = project["projectId"], _texts(project)
+    seen = current | seen_texts()
+    typed = {name: request.form.get(name, seen[name]).strip() for name in current}
+    merged = merge(seen, typed, current)
+    if merged.conflicts:
+        return _page(visit, project, CHANGED_MEANWHILE, typed=merged.fields, seen=current, merge=merged)
+    texts = {name: text for name, text in merged.fields.items() if text != current[name]}
     numbers = {name: int(text) for name, text in texts.items() if name in QUOTAS and re.fullmatch("[0-9]{1,12}", text)}
     fields = {name: numbers.get(name, text or None) for name, text in texts.items()}
     try:
         changed = StoreProjects.on(_service(visit, "")).set_project(project_id, fields, visit.by)
     except InvalidProject as error:
-        return show_project(visit, str(error))
+        return _page(visit, project, 422, typed=typed, seen=seen, wrong=str(error))
     if not changed.answer.done:
         return show_project(visit)
-    return visit.then(f"/projects/{project_id}", FlashMessage("projects.saved"))
+    return visit.then(f"/projects/{project_id}", FlashMessage("projects.saved"), *merged.messages)
 
 
 def receivers_of(visit: PageRequest, project: ProjectShown) -> list[str]:

@@ -64,7 +64,8 @@ def test_no_page_has_inline_scripts_styles_or_handlers(hostile: Browser) -> None
             attrs["src"]
             for _, attrs in found
             if re.match(
-                r"/assets/(console|editor|first-steps|job-list|unsaved|zones|log-\w+)\.js\?v=", attrs.get("src") or ""
+                r"/assets/(console|editor|first-steps|job-list|restore|unsaved|zones|log-\w+)\.js\?v=",
+                attrs.get("src") or "",
             )
         }
         assert not [tag for tag, _ in found if tag in ("style", "img", "iframe", "object", "base")], path

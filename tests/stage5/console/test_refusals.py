@@ -19,7 +19,7 @@ def test_neither_a_new_schedule_nor_an_outdated_form_replaces_a_schedule(
     form = {"scheduleId": "night", "repeat": "every", "every": "1h", "content": "date"}
 
     assert "already exists" in browser.post("/schedules/new", key, **form).text
-    assert browser.post("/schedules/new", key, revision="7", **form).status == 303
+    assert browser.post("/schedules/new", key, revision="7", **form).status == 412
     assert (backend.service.schedule("night") or {})["every"] == "1d"
 
 

@@ -73,8 +73,7 @@ def test_editing_keeps_fields_that_the_form_does_not_have_and_changes_of_others(
     found = nightly.service.schedule("nightly")
     assert found
     assert (found["cron"], found["task"]["content"], found["task"]["env"]) == ("0 3 * * *", "backup --all", {"A": "b"})
-    browser.post("/schedules/new", **changed | {"cron": "0 4 * * *"})
-    assert "somebody else has changed this schedule" in browser.get("/schedules/nightly").text
+    assert "changed the same field" in browser.post("/schedules/new", **changed | {"cron": "0 4 * * *"}).text
     assert (nightly.service.schedule("nightly") or {})["cron"] == "0 3 * * *"
 
 

@@ -39,8 +39,8 @@ def test_the_form_changes_only_what_was_edited(make_api: MakeApi, tokens: Tokens
     browser, path = logged_in(api, tokens.admin), "/agents/db1/labels"
     assert f'href="{path}"' in browser.get("/agents/db1").text
     assert 'value="old=1, role=db"' in browser.get(path).text
-    assert browser.post(path, before="", labels="<b>").status == 422
+    assert browser.post(path, labels="<b>").status == 422
     ask(api, tokens.admin, "POST", LABELS, labels={"role": "web"})
-    page = browser.followed(browser.post(path, before="old=1, role=db", labels=typed)).text
+    page = browser.followed(browser.post(path, seen='{"old": "1", "role": "db"}', labels=typed)).text
     assert ("role=web" in page, "zone=b" in page, "old=1" in page) == (True, True, False)
     assert 'value="role=web, zone=b"' in browser.get(path).text

@@ -47,8 +47,6 @@ def test_a_calendar_is_created_changed_and_deleted(browser: Browser, backend: Co
     assert (found["weekend"], found["holidays"]) == (["FRI", "SAT"], {"2150-03-02/2150-03-04": "Eid"})
     wrong = browser.post("/calendars/sa", **days | {"last": "2150-01-01"})
     assert (wrong.status, "ends before it begins" in wrong.text, 'value="Eid"' in wrong.text) == (422, True, True)
-    late = browser.followed(browser.post("/calendars/sa", **days | {"mark": "usual", "revision": "1"}))
-    assert ("nothing was saved" in late.text, stored(backend, "sa")) == (True, found)
     assert "/calendars/sa" not in browser.followed(browser.post("/calendars/sa/delete")).text
 
 

@@ -96,9 +96,7 @@ def test_the_form_does_not_overwrite_a_change_unseen(browser: Browser, backend: 
     mine = sent_by(browser.get(EDIT).text) | {"retries": "3"}
     put(backend, "one", {"task": TASK | {"timeout": 1800}})
     assert 'name="revision" value="1"' in browser.post(EDIT, **mine, yaml="1").text
-    refused = browser.post(EDIT, **mine)
-    assert (refused.status, "timeout: 30m" in refused.text, stored(backend, "one")["revision"]) == (412, True, 2)
-    browser.post(EDIT, **sent_by(refused.text) | {"timeout": "30m"})
+    assert browser.post(EDIT, **mine).status == 303
     assert stored(backend, "one")["task"] == TASK | {"timeout": 1800, "retries": 3}
 
 
