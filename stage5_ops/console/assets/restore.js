@@ -63,7 +63,8 @@
 
   // Only a form that was saved leads to another page. Back then shows what is stored.
   if (sent?.draft && navigation?.redirectCount) sessionStorage.removeItem(sent.draft);
-  document.addEventListener("submit", ({ target }) => {
+  document.addEventListener("submit", ({ target, defaultPrevented }) => {
+    if (defaultPrevented) return;
     sessionStorage.setItem("sent", JSON.stringify({ entry, draft: editors.includes(target) && keyOf(target) }));
   });
 

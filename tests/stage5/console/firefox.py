@@ -39,6 +39,11 @@ PREFERENCES: dict[str, bool | int | str] = {
 ENVIRONMENT = {"MOZ_CRASHREPORTER_DISABLE": "1", "MOZ_DISABLE_NONLOCAL_CONNECTIONS": "1"}
 
 
+class _Driver(FirefoxService):
+    def send_remote_shutdown_command(self) -> None:
+        """Send nothing. geckodriver refuses that request, and Selenium leaves the answer open. A signal follows."""
+
+
 @contextmanager
 def firefox() -> Iterator[Firefox]:
     """Start a browser. Both programs are named, so Selenium Manager does not run, and downloads nothing."""
@@ -47,7 +52,7 @@ def firefox() -> Iterator[Firefox]:
     options.add_argument("--headless")
     for name, value in PREFERENCES.items():
         options.set_preference(name, value)
-    browser = Firefox(options, FirefoxService(str(GECKODRIVER), env={**os.environ, **ENVIRONMENT}))
+    browser = Firefox(options, _Driver(str(GECKODRIVER), env={**os.environ, **ENVIRONMENT}))
     try:
         yield browser
     finally:

@@ -1,6 +1,7 @@
 """After Back, a form acts only on what its user has seen. Chromium and Firefox restore forms differently."""
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from selenium.webdriver.remote.webdriver import WebDriver
 from common.features.schedules.schedule import Schedule
 from dts_tools.lab.until import until
 from stage5_ops.automation.jobs.operations import StoreJobs
+from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import put
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, TUESDAY, Nights
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
@@ -34,7 +36,8 @@ class Ann(Page):
         browser.add_cookie({"name": name, "value": value})
 
     def replace(self, name: str, text: str) -> None:
-        self.type(f"main [name={name}]", Keys.CONTROL, "a", Keys.NULL, text)
+        self.type(f"main [name={name}]", Keys.CONTROL, "a")
+        self.type(f"main [name={name}]", Keys.BACKSPACE, text)
 
     def value(self, name: str) -> str:
         return str(self.run("return document.querySelector(`main [name=${arguments[0]}]`).value", name))
@@ -138,7 +141,10 @@ def test_the_form_of_a_schedule_keeps_the_changes_of_both(ann: Ann, backend: Con
     assert (found["cron"], found["task"]["content"], found["task"]["retries"]) == ("0 5 * * *", "./pay --all", 2)
 
 
-def test_a_secret_keeps_its_newer_jobs_and_its_value_is_not_remembered(ann: Ann, make_api: MakeApi) -> None:
+def test_a_secret_keeps_its_newer_jobs_and_its_value_is_not_remembered(
+    ann: Ann, backend: ConsoleBackend, make_api: MakeApi, tmp_path: Path
+) -> None:
+    add_keyring(backend.store, key_file(tmp_path / "keys"))
     bob = make_api().browser()
     bob.post("/secrets", name="bank", value="the old key", jobs="pay")
     ann.open("/secrets?edit=bank")
