@@ -179,13 +179,13 @@ def test_a_secret_asks_before_it_replaces_a_newer_value(
 def test_a_project_keeps_both_quotas_and_asks_about_the_same_one(browser: Browser, backend: ConsoleBackend) -> None:
     allow_jobs(backend)
     projects = StoreProjects.on(backend.service)
-    projects.create_project("shop", {}, "ann")
-    form = {"seen": seen_in(browser.get("/projects/default")), "maxRunning": "", "maxWaiting": ""}
-    projects.set_project("default", {"maxRunning": 5}, "bob")
+    projects.add_project("shop", {}, "ann")
+    form = {"seen": seen_in(browser.get("/projects/shop")), "maxRunning": "", "maxWaiting": ""}
+    projects.set_project("shop", {"maxRunning": 5}, "bob")
 
-    browser.post("/projects/default", **form | {"maxWaiting": "70"})
-    shown = browser.post("/projects/default", **form | {"maxRunning": "9"})
+    browser.post("/projects/shop", **form | {"maxWaiting": "70"})
+    shown = browser.post("/projects/shop", **form | {"maxRunning": "9"})
 
-    found: Any = projects.project("default")
+    found: Any = projects.project("shop")
     assert (found["maxRunning"], found["maxWaiting"]) == (5, 70)
     assert conflicts_in(shown)[1:] == ["5", "9"]
