@@ -179,8 +179,8 @@ def test_a_secret_asks_before_it_replaces_a_newer_value(
 def test_a_project_keeps_both_quotas_and_asks_about_the_same_one(browser: Browser, backend: ConsoleBackend) -> None:
     allow_jobs(backend)
     projects = StoreProjects.on(backend.service)
-    projects.add_project("shop", {}, "ann")
-    form = {"seen": seen_in(browser.get("/projects/shop")), "maxRunning": "", "maxWaiting": ""}
+    projects.add_project("shop", {"maxRunning": 2, "maxWaiting": 50}, "ann")
+    form = {"seen": seen_in(browser.get("/projects/shop")), "maxRunning": "2", "maxWaiting": "50"}
     projects.set_project("shop", {"maxRunning": 5}, "bob")
 
     browser.post("/projects/shop", **form | {"maxWaiting": "70"})
