@@ -12,13 +12,12 @@ from common.text.phrases import Phrase
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey, to_plain
 from common.text.syntax.yaml_reader import parse_yaml
+from common.text.yaml_writer import ScriptDumper
 from dts_client.errors import Rejected
 
 MAX_FILE = 10_000_000
 """The largest file, in bytes."""
 _TOO_LARGE = f"is larger than {MAX_FILE:,} bytes; split it, or put large data into files that the tasks read"
-_NEEDS_QUOTES = re.compile(r"[\x85\u2028\u2029]|^[^\S \t\n]|^[\u2018\u201c]")
-"""Line breaks that only YAML knows, and first characters that the reader treats as mistakes."""
 _LIKE_JSON = re.compile(r'[\s\[]*+(\{\s*+)?+("|//|/\*|$)')
 
 
@@ -51,18 +50,7 @@ def parse_typed_documents(text: str, name: str, refusal: type[Rejected]) -> list
 
 def yaml_text(documents: Iterable[Any]) -> str:
     """Return documents as YAML that `parse_documents` reads back. Long lines are not wrapped."""
-    return yaml.dump_all(documents, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=MAX_FILE)
-
-
-class _Dumper(yaml.SafeDumper):
-    """Writes scripts as blocks of lines."""
-
-    def represent_text(self, text: str) -> yaml.ScalarNode:
-        style = '"' if _NEEDS_QUOTES.search(text) else "|" if "\n" in text else None
-        return self.represent_scalar("tag:yaml.org,2002:str", text, style)
-
-
-_Dumper.add_representer(str, _Dumper.represent_text)
+    return yaml.dump_all(documents, Dumper=ScriptDumper, sort_keys=False, allow_unicode=True, width=MAX_FILE)
 
 
 def _json_or_yaml(text: str) -> list[Any]:

@@ -222,7 +222,33 @@ def test_what_0_2_wrote_is_still_read(command: str) -> None:
     assert parse_documents(yaml.safe_dump(document, allow_unicode=True, width=120), "f", InvalidSchedule) == [document]
 
 
-SIGNS = st.text(st.sampled_from("ab1. \n\t:-#!&*'\"[]{},|>?%@\\~\xa0\x85“"), max_size=30)
+@pytest.mark.parametrize(
+    "script",
+    [
+        "cd /srv \nmake\n",
+        "cd /srv\nmake ",
+        "if true; then\n\tmake\t\n\t\nfi\n",
+        "\tcd /srv\n\tmake\n",
+        "cd /srv\n  \nmake\n \n",
+        "echo 🎉 \necho 对账\u3000完成\n",
+    ],
+)
+def test_a_script_with_tabs_or_trailing_spaces_is_a_block(script: str) -> None:
+    document = {"task": {"content": script}}
+    text = yaml_text([document])
+    assert [line.removeprefix("    ") for line in text.splitlines()[2:]] == script.splitlines()
+    assert parse_documents(text, "f", InvalidSchedule) == [document]
+
+
+def test_a_script_that_no_block_can_hold_still_has_its_lines() -> None:
+    document = {"task": {"content": 'if true; then\r\n  echo "对账 🎉"\r\nfi\r\n'}}
+    text = yaml_text([document])
+    lines = [line.strip() for line in text.splitlines()[2:]]
+    assert lines == ["if true; then\\r\\n\\", '\\  echo \\"对账 🎉\\"\\r\\n\\', 'fi\\r\\n"']
+    assert parse_documents(text, "f", InvalidSchedule) == [document]
+
+
+SIGNS = st.text(st.sampled_from("ab1. \n\t:-#!&*'\"[]{},|>?%@\\~\xa0\x85“\r\ufeff\x1b中🎉"), max_size=30)
 
 
 @pytest.mark.long
