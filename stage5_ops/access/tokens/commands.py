@@ -71,7 +71,7 @@ def token() -> None:
     "jobs",
     multiple=True,
     metavar="PATTERN",
-    help="With --role runner: a job that it may run; * matches any text. Repeatable.",
+    help="With --role runner: an existing job that it may run; * matches any text. Repeatable.",
 )
 @click.option(
     "--project",

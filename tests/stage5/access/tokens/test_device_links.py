@@ -26,7 +26,7 @@ def new_link(browser: Browser) -> str:
 @pytest.fixture
 def laptop(api: ConsoleApp, backend: ConsoleBackend) -> Browser:
     browser = api.browser()
-    browser.log_in(issue(backend.service, "maria", "runner", None, "cli", jobs=["report"])["token"])
+    browser.log_in(issue(backend.service, "maria", "runner", None, "cli", jobs=["*"])["token"])
     return browser
 
 

@@ -26,7 +26,7 @@ def link_in(text: str) -> str:
 
 @pytest.fixture
 def link(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> str:
-    issue(backend.service, "sales.eu", "runner", None, "cli", jobs=["report"])
+    issue(backend.service, "sales.eu", "runner", None, "cli", jobs=["*"])
     return str(ask(api, admin, "POST", f"{PATH}/sales.eu/link").json["path"])
 
 
@@ -164,7 +164,7 @@ def test_the_command_prints_the_whole_link(api: ConsoleApp, admin: str) -> None:
 
 
 def test_an_expired_token_gets_no_link(api: ConsoleApp, admin: str, backend: ConsoleBackend) -> None:
-    issue(backend.service, "old", "runner", None, "cli", jobs=["report"])
+    issue(backend.service, "old", "runner", None, "cli", jobs=["*"])
     stored = str(backend.redis.hget("tokens", "old"))
     backend.redis.hset("tokens", "old", stored.replace("{", '{"until": "2020-01-01", '))
     assert ask(api, admin, "POST", f"{PATH}/old/link").status_code == 404
