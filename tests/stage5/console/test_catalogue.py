@@ -91,7 +91,8 @@ def test_a_plug_in_without_chinese_texts_adds_its_english_ones(tmp_path: Path, m
 
 
 def test_all_texts_are_used_and_all_used_texts_exist() -> None:
-    patterns = ("console/*.py", "*/*pages/*.py", "*/*/console/**/*.py", "*/*/**/*pages.py", "**/templates/*.html")
+    patterns = ["console/*.py", "*/*pages/*.py", "*/*/console/**/*.py", "*/*/**/*pages.py", "**/templates/*.html"]
+    patterns.append("*/*/form.py")
     sources = [source for pattern in patterns for source in PACKAGE.parent.glob(pattern)]
     used_ids = {text_id for source in sources for text_id in LITERAL.findall(source.read_text())}
     used_ids = {text_id for text_id in used_ids if not text_id.endswith((".html", ".css", ".js", ".svg"))}

@@ -1,0 +1,104 @@
+"""An admin adds, changes and removes a job's hook in the console."""
+
+import html
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from selenium.webdriver import Chrome
+
+from common.settings import Settings
+from stage5_ops.access.secrets.operations import StoreSecrets
+from stage5_ops.access.tokens.operations import issue
+from stage5_ops.automation.jobs.operations import StoreJobs
+from tests.stage4.api.conftest import ApiClient
+from tests.stage5.access.secrets.conftest import Manager
+from tests.stage5.automation.jobs.conftest import put
+from tests.stage5.automation.webhooks.conftest import HOOK, change, push
+from tests.stage5.console.conftest import Browser, ConsoleApp
+from tests.stage5.console.page import Page
+
+PLAIN = {"params": {"commit": {"type": "text"}}, "task": {"content": "make"}}
+
+
+@pytest.fixture
+def console(api: ApiClient, backend: Manager) -> Iterator[ConsoleApp]:
+    put(api, "deploy", PLAIN)
+    console = ConsoleApp(backend.service, Settings.load({}, api="api-1"))
+    yield console
+    console.close()
+
+
+def hook_of(backend: Manager, job_id: str) -> Any:
+    return (StoreJobs.on(backend.service).job(job_id) or {}).get("hook")
+
+
+def secret_names(backend: Manager) -> list[str]:
+    return [secret["name"] for secret in StoreSecrets.on(backend.service).list_secrets()["secrets"]]
+
+
+def seen(browser: Browser, job_id: str) -> str:
+    return html.unescape(re.findall('name="seen" value="([^"]*)"', browser.get(f"/jobs/{job_id}/hook").text)[0])
+
+
+@pytest.mark.long
+def test_a_hook_is_added_from_the_page_of_a_job_and_survives_an_edit(
+    chrome: Chrome, console: ConsoleApp, api: ApiClient
+) -> None:
+    page = Page(chrome, console)
+    page.open("/jobs/deploy")
+    page.click(".tabs [href$=hook]")
+    page.type("[name=only]", "/ref = refs/heads/main\n/ref = refs/tags/*")
+    page.click("#save")
+    page.shows(".at-field", "Give the path of commit")
+    page.type("[name=pointer-commit]", "/after\n")
+    page.shows("#hook-url", "/api/v1/hooks/deploy")
+    secret = page.text("#hook-secret")
+    page.open("/jobs/deploy/edit")
+    page.type("[name=description]", "Ships it\n")
+    page.shows(".about", "Ships it")
+    assert push(api, secret=secret, job="deploy").json["outcome"] == "started"
+    assert push(api, {"ref": "refs/heads/old"}, secret=secret, job="deploy").json["outcome"] == "filtered"
+    page.click(".tabs [href$=hook]")
+    page.shows("main", "Started")
+    assert secret not in chrome.page_source
+
+
+def test_a_refused_hook_leaves_no_secret(console: ConsoleApp, backend: Manager) -> None:
+    form = {"seen": "{}", "pointer-commit": "/after", "only": "ref is main"}
+    refused = console.browser().post("/jobs/deploy/hook", **form)
+    assert (refused.status, 'data-field="only"' in refused.text) == (422, True)
+    assert (hook_of(backend, "deploy"), secret_names(backend)) == (None, ["build-hook"])
+
+
+def test_a_new_secret_replaces_no_other_and_needs_tls(console: ConsoleApp, backend: Manager) -> None:
+    backend.put("deploy.hook", "of-somebody-else", jobs=["other"])
+    form = {"seen": "{}", "pointer-commit": "/after"}
+    assert "has no TLS" in console.browser().post("/jobs/deploy/hook", None, {"X-Forwarded-Proto": "http"}, **form).text
+    assert console.browser().post("/jobs/deploy/hook", **form).status == 201
+    assert hook_of(backend, "deploy")["secret"] == "deploy.hook2"
+
+
+def test_a_form_changes_only_the_hook_that_it_has_shown(console: ConsoleApp, api: ApiClient, backend: Manager) -> None:
+    browser = console.browser()
+    old = seen(browser, "build")
+    change(api, events=["release"])
+    assert browser.post("/jobs/build/hook", seen=old, remove="1").status == 412
+    form = {"secret": "build-hook", "events": "push, release", "only": "/ref = refs/heads/main"}
+    browser.post("/jobs/build/hook", seen=seen(browser, "build"), **form, **{"pointer-commit": "/after"})
+    assert hook_of(backend, "build") == HOOK | {"events": ["push", "release"]}
+    browser.post("/jobs/build/hook", seen=seen(browser, "build"), remove="1")
+    assert (hook_of(backend, "build"), secret_names(backend)) == (None, ["build-hook"])
+
+
+def test_an_operator_finds_the_page_and_learns_whom_to_ask(console: ConsoleApp, backend: Manager) -> None:
+    browser = Browser(console.app.test_client())
+    browser.log_in(issue(backend.service, "otto", "operator", None, "cli")["token"])
+    assert 'href="/jobs/deploy/hook"' in browser.get("/jobs/deploy").text
+    assert "Ask an admin" in browser.get("/jobs/deploy/hook").text
+    assert browser.post("/jobs/deploy/hook", seen="{}").status == 403
+
+
+def test_a_copy_of_a_job_does_not_share_its_hook(console: ConsoleApp) -> None:
+    assert "build-hook" not in console.browser().get("/new-job?from=build").text
