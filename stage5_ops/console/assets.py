@@ -29,6 +29,7 @@ KINDS: Mapping[str, str] = {
     "login-link.js": "text/javascript; charset=utf-8",
     "plan.css": "text/css; charset=utf-8",
     "plan.js": "text/javascript; charset=utf-8",
+    "refusal.js": "text/javascript; charset=utf-8",
     "restore.js": "text/javascript; charset=utf-8",
     "run.css": "text/css; charset=utf-8",
     "start.css": "text/css; charset=utf-8",

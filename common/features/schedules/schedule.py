@@ -69,7 +69,7 @@ class Schedule(Timetable):
     @model_validator(mode="after")
     def _creates_something(self) -> Self:
         if sum(work is not None for work in (self.task, self.workflow, self.job)) != 1:
-            raise ValueError('say what it runs: either `task`, like {"content": "backup"}, or `workflow`, or `job`')
+            raise ValueError("say what it runs: either `task` with a command in `content`, or `workflow`, or `job`")
         if self.params and not self.job:
             raise ValueError("params: only a job has parameters; give a task `env` or `args`")
         if self.task:

@@ -252,7 +252,7 @@ class Job(BaseModel):
     def _consistent(self) -> Self:
         if (self.task is None) == (self.workflow is None):
             raise ValueError(
-                Phrase('say what it runs: either `task`, like {"content": "./report"}, or `workflow`', "job.what")
+                Phrase("say what it runs: either `task` with a command in `content`, or `workflow`", "job.what")
             )
         if self.workflow and self.workflow.workflow_id:
             raise ValueError(phrase("job.workflow-id", "workflow.workflowId: each run gets its own id"))

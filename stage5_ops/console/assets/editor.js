@@ -81,6 +81,7 @@
 
   const renewParts = (page) => {
     localize(page);
+    form.querySelector(".at-field")?.remove();
     for (const fresh of page.querySelectorAll("[data-part]")) {
       const part = document.getElementById(fresh.id);
       // While there is an error, the last preview stays, in grey.
@@ -122,8 +123,7 @@
     paint();
     markLines();
     if (refused) form.querySelector("[data-line]")?.click();
-  } else if (refused) form.querySelector(`[aria-describedby="${firstError()?.parentElement.id}"]`)?.focus();
-  else if (!form.elements.timezone.value && !keepsZone) {
+  } else if (!refused && !form.elements.timezone.value && !keepsZone) {
     form.elements.timezone.defaultValue = Intl.DateTimeFormat().resolvedOptions().timeZone;
     // A link has filled in the times, and their preview is still in UTC.
     if (form.elements.repeat.value) check();

@@ -6,7 +6,6 @@ A field of a task that is not listed here is shown and typed as JSON.
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,15 +14,15 @@ from common.domain.task import Submission, TaskSpec
 from common.domain.task_limits import CALL
 from common.features.notifications.urls import hide_urls
 from common.text.decoding import trimmed, with_unix_lines
-from common.text.durations import EXAMPLES, parse_duration
 from common.text.formatting import shorten_value
 from common.text.pairs import parse_pairs
-from common.text.phrases import Phrase, id_of, phrase, values_of
+from common.text.phrases import id_of, phrase, values_of
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey
 from dts_client.encoding import readable
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.setting_rows import setting_row
+from stage5_ops.console.typed_durations import field_text, typed_seconds
 
 
 def _pairs(text: str) -> dict[str, str]:
@@ -57,18 +56,6 @@ def _lines(text: str) -> dict[str, str]:
             raise InvalidTask(phrase("form.variable", "{} is not NAME=value", repr(line[:100])))
         pairs.append((name.strip(), value))
     return _unique(pairs)
-
-
-def _seconds(text: str) -> float:
-    with suppress(ValueError):
-        return float(text)
-    seconds = parse_duration(text)
-    if seconds is None:
-        shown = repr(text[:100])
-        raise InvalidTask(
-            Phrase(f"{shown} is not a number of seconds, or a duration {EXAMPLES}", "form.seconds", shown)
-        )
-    return seconds
 
 
 def _words(text: str) -> list[str]:
@@ -171,18 +158,18 @@ _LISTED = (
     Field("name", "main", hint="task"),
     Field("type", "main", hint="SHELL"),
     Field("tags", "main", _pairs, _as_pairs, hint="team:blue night:yes"),
-    Field("timeout", "retries", _seconds, hint="3600", seconds=True),
+    Field("timeout", "retries", typed_seconds, field_text, hint="1h", seconds=True),
     Field("retries", "retries", _count, hint="0"),
     Field("retryOn", "retries", _words, " ".join, hint="OSError"),
-    Field("retryDelay", "retries", _seconds, hint="1", seconds=True),
-    Field("maxRetryDelay", "retries", _seconds, hint="–", seconds=True),
+    Field("retryDelay", "retries", typed_seconds, field_text, hint="1s", seconds=True),
+    Field("maxRetryDelay", "retries", typed_seconds, field_text, hint="–", seconds=True),
     Field("backoff", "retries", choices=("exponential", "fixed")),
     Field("onAgentLost", "retries", choices=("requeue", "fail", "wait")),
     Field("maxLost", "retries", _count, hint="–"),
     Field("priority", "start", _count, hint="4"),
-    Field("delay", "start", _seconds, hint="0", seconds=True),
-    Field("startWithin", "start", _seconds, hint="–", seconds=True),
-    Field("lateAfter", "start", _seconds, hint="–", seconds=True),
+    Field("delay", "start", typed_seconds, field_text, hint="0s", seconds=True),
+    Field("startWithin", "start", typed_seconds, field_text, hint="–", seconds=True),
+    Field("lateAfter", "start", typed_seconds, field_text, hint="–", seconds=True),
     Field("startAt", "start", hint="2026-11-07 03:00"),
     Field("startBy", "start", hint="2026-11-07 05:00"),
     Field("needs", "start", _words, " ".join, hint="–"),

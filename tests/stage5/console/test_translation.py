@@ -125,7 +125,7 @@ def test_chinese_pages_contain_no_english_reasons_and_errors() -> None:
     warnings = [placement_warning(task.spec, live), placement_warning(Submission.of(content="x", type="SQL"), live)]
     _, errors = submission_of(FORM, "")
     assert len(errors) == len(FORM) + 1
-    _, together = submission_of({"content": "true", "delay": "1", "startAt": "2030-01-01T00:00Z"}, "")
+    _, together = submission_of({"content": "true", "delay": "1s", "startAt": "2030-01-01T00:00Z"}, "")
     messages = [*warnings, *errors.values(), together[""], NO_DECISION, CLAIMED_BY_AGENT]
     messages += [text for one in decisions for text in values_of(one)]
     assert not {one: _chinese(one) for one in messages if ENGLISH.search(_chinese(one))}

@@ -24,6 +24,8 @@ def copy_of_job(visit: PageRequest, job_id: str) -> JobDocument:
         raise unknown(job_id)
     _check_role(visit, job)
     copy = job.copy()
+    # With the same secret, each delivery would be valid for both jobs.
+    copy.pop("hook", None)
     copy["jobId"] = _free_id(visit, job_id)
     if title := job.get("title"):
         # With a backtick, calling the catalogue would return a Phrase, which is for pages and not for YAML.

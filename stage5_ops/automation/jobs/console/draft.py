@@ -29,6 +29,8 @@ class Finding:
     message: str
     line: int = 0
     is_warning: bool = False
+    field: str = ""
+    """In a form, the names that its field may have. Without one, it is about a whole section."""
 
 
 @dataclass(frozen=True)

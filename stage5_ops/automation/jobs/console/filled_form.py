@@ -1,5 +1,6 @@
 """Fills the form for a job from a stored job, and finds the fields that the form would lose."""
 
+import json
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -8,7 +9,6 @@ from common.domain.errors import InvalidJob
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.periods import WORDS
-from common.text.durations import duration_text
 from stage5_ops.automation.jobs.console.draft import NEW
 from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, texts_of_times
 from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call
@@ -16,6 +16,7 @@ from stage5_ops.automation.jobs.console.new_job import TICKED, TYPES, JobForm
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.console.catalogue import Catalogue
+from stage5_ops.console.typed_durations import field_text
 
 _TEXT_AREAS = ("command", "secrets", "cron", "header_lines", "body", "expect_json", "expect_text", "notify")
 _CONVERTED = (".timeout", ".startWithin", ".notify", ".lateAfter", ".from", ".until", ".jitter", ".workday")
@@ -62,10 +63,11 @@ def _texts(job: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     yield "title", job.get("title", "")
     yield "description", job.get("description", "")
     yield "repair", job.get("repair", "")
+    yield "hook", json.dumps(job["hook"]) if "hook" in job else ""
     yield "once", ", ".join(job.get("once", ()))
     yield from _work(task).items()
     for name in ("timeout", "startWithin"):
-        yield name, duration_text(task[name]) if name in task else ""
+        yield name, field_text(task[name]) if name in task else ""
     yield "retries", as_text(task.get("retries"))
     yield "secrets", "\n".join(map("=".join, task.get("secrets", {}).items()))
     yield from _placement(task).items()

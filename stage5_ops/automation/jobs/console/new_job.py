@@ -1,5 +1,6 @@
 """The form for a job. It only writes YAML, which is then checked and saved like that of the editor."""
 
+import json
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, get_args
@@ -16,11 +17,12 @@ from common.text.syntax.call_variables import variables_in
 from common.text.yaml_files import yaml_text
 from stage5_ops.automation.jobs.console.draft import NEW, Draft, Finding
 from stage5_ops.automation.jobs.console.editing.machines import known_machines
-from stage5_ops.automation.jobs.console.editing.times import RULES, TimesForm, choices_of_times
+from stage5_ops.automation.jobs.console.editing.times import RULES, TimesForm, choices_of_times, seconds_in
 from stage5_ops.automation.jobs.console.editing.url_call import call_of_texts
 from stage5_ops.automation.jobs.values import variable_of
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest
+from stage5_ops.console.refusals import InvalidField, field_of, fields_in
 
 PARAMETER_ROWS = 10
 TYPES = ("text", "integer", "number", "boolean", "choice", "hour", "date", "month", "agent")
@@ -34,7 +36,7 @@ class JobForm:
 
     def __init__(self, sent: Mapping[str, str], words: Catalogue, job_id: str = "", revision: str = NEW) -> None:
         self.sent, self._words = {**sent, "name": job_id} if job_id else sent, words
-        self.errors: dict[str, str] = {}
+        self.errors: dict[str, Finding] = {}
         self.machines = [name.removeprefix(TICKED) for name in sent if name.startswith(TICKED)]
         self._sections = {"jobId": "name", "schedule": "times", "timezone": "times"}
         self._sections |= {name: name for name in ("title", "description", "params", "repair")} | {"once": "repair"}
@@ -43,7 +45,7 @@ class JobForm:
 
     def by_section(self, findings: Iterable[Finding]) -> dict[str, list[Finding]]:
         """Return its errors and the findings in its draft, by the section that they are about, or ''."""
-        found = {section: [Finding(message)] for section, message in self.errors.items()}
+        found = {section: [error] for section, error in self.errors.items()}
         starts = {self.draft.line(path): section for path, section in self._sections.items()} | {0: ""}
         for finding in findings:
             section, message = starts[max(line for line in starts if line <= finding.line)], finding.message
@@ -53,11 +55,21 @@ class JobForm:
                 is_rule = path.removeprefix("schedule.").partition(".")[0] in ("offset", *RULES)
                 if not (is_rule or ".http." in path):
                     message = why
-            found.setdefault(section, []).append(Finding(message, is_warning=finding.is_warning))
+            field = fields_in(finding.message) if section in ("command", "times", "repair") else ""
+            found.setdefault(section, []).append(Finding(message, is_warning=finding.is_warning, field=field))
         return found
 
     def _text(self, name: str) -> str:
         return self.sent.get(name, "").strip()
+
+    def _duration(self, name: str) -> str:
+        text = self._text(name)
+        try:
+            if text:
+                seconds_in(name, text)
+        except InvalidField as error:
+            self.errors[name] = Finding(str(error), field=name)
+        return text
 
     def _document(self) -> dict[str, Any]:
         placement = self._placement()
@@ -66,7 +78,8 @@ class JobForm:
         kind, path = ("workflow", f"workflow.tasks.{step}") if "onEach" in task else ("task", "task")
         self._sections |= {kind: "command"} | {f"{path}.{name}": "machines" for name in placement}
         retries = self._text("retries") and typed_value({"type": "integer"}, self._text("retries"))
-        limits = {"timeout": self._text("timeout"), "retries": retries, "startWithin": self._text("startWithin")}
+        limits = {"timeout": self._duration("timeout"), "retries": retries}
+        limits["startWithin"] = self._duration("startWithin")
         for name, value in {"cwd": self._text("cwd"), **limits, "secrets": self._secrets()}.items():
             if value:
                 task[name], self._sections[f"{path}.{name}"] = value, name
@@ -78,6 +91,7 @@ class JobForm:
             "once": re.findall(r"[^\s,，]+", self._text("once")),
             kind: task if kind == "task" else {"tasks": {step: task}},
             "schedule": self._schedule(),
+            "hook": self._hook(),
         }
         has_dates = any(parameter["type"] in ZONED_TYPES for parameter in job["params"].values())
         if has_dates and not job["schedule"]:
@@ -88,9 +102,17 @@ class JobForm:
             job[owner]["notify"] = {"url": urls, "on": list(get_args(Event))} if self._text("successes") else urls
             self._sections[f"{owner}.notify"] = "messages"
         elif self._text("successes"):
-            self.errors["messages"] = self._words("editor.no-receiver")
+            self.errors["messages"] = Finding(self._words("editor.no-receiver"))
         job_id = self._text("name") or self._text("proposed")
         return {"jobId": job_id} | {name: value for name, value in job.items() if value}
+
+    def _hook(self) -> Any:
+        """Return the webhook, which the form only keeps. It is changed on its own page."""
+        try:
+            return json.loads(self._text("hook") or "null")
+        except ValueError, RecursionError:
+            # The job's model refuses it.
+            return self._text("hook")
 
     def _work(self) -> dict[str, Any]:
         if self._text("start") == "url":
@@ -104,11 +126,11 @@ class JobForm:
         try:
             call = call_of_texts(self.sent, self._words)
         except InvalidJob as error:
-            self.errors["command"] = error.args[0]
+            self.errors["command"] = Finding(error.args[0])
             return {}
         used = {name for name in variables_in(str(call)) if name.startswith("PARAM_")}
         if unset := used - set(map(variable_of, self._parameters())):
-            self.errors["command"] = self._words("editor.no-parameter", variable=min(unset))
+            self.errors["command"] = Finding(self._words("editor.no-parameter", variable=min(unset)))
         return call
 
     def _secrets(self) -> dict[str, str]:
@@ -116,7 +138,7 @@ class JobForm:
         for line in filter(str.strip, self._text("secrets").splitlines()):
             variable, _, secret = map(str.strip, line.partition("="))
             if not (variable and secret) or variable in secrets:
-                self.errors["secrets"] = self._words("editor.no-secret")
+                self.errors["secrets"] = Finding(self._words("editor.no-secret"))
             secrets[variable] = secret
         return secrets
 
@@ -127,14 +149,14 @@ class JobForm:
         if how == "named" and self.machines:
             return {"onEach": self.machines} if self.machines[1:] else {"labels": {AGENT_LABEL: self.machines[0]}}
         if how not in ("", "one", "each"):
-            self.errors["machines"] = self._words("editor.no-machine")
+            self.errors["machines"] = Finding(self._words("editor.no-machine"))
         return labels | ({"onEach": True} if how == "each" else {})
 
     def _schedule(self) -> dict[str, Any]:
         try:
             schedule = TimesForm(self.sent, self._words).schedule()
         except InvalidSchedule as error:
-            self.errors["times"] = str(error)
+            self.errors["times"] = Finding(str(error), field=field_of(error))
             return {}
         if schedule:
             schedule.setdefault("timezone", "UTC")
@@ -153,12 +175,12 @@ class JobForm:
             if not (name or default or parameter.get("choices")):
                 continue
             if not name or name in parameters:
-                self.errors["params"] = self._words("editor.own-name")
+                self.errors["params"] = Finding(self._words("editor.own-name"))
             elif default:
                 parameter["default"] = typed_value(parameter, default)
             elif self._text("repeat"):
                 text = "editor.needs-date" if parameter["type"] == "date" else "editor.needs-default"
-                self.errors["params"] = self._words(text, name=name)
+                self.errors["params"] = Finding(self._words(text, name=name))
             parameters[name] = parameter
         return parameters
 
