@@ -64,7 +64,7 @@ def test_no_page_has_inline_scripts_styles_or_handlers(hostile: Browser) -> None
             attrs["src"]
             for _, attrs in found
             if re.match(
-                r"/assets/(console|editor|first-steps|job-list|restore|unsaved|zones|log-\w+)\.js\?v=",
+                r"/assets/(console|editor|first-steps|job-list|refusal|restore|unsaved|zones|log-\w+)\.js\?v=",
                 attrs.get("src") or "",
             )
         }

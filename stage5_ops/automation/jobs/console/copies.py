@@ -23,9 +23,8 @@ def copy_of_job(visit: PageRequest, job_id: str) -> JobDocument:
     if job is None:
         raise unknown(job_id)
     _check_role(visit, job)
-    copy = job.copy()
-    # With the same secret, each delivery would be valid for both jobs.
-    copy.pop("hook", None)
+    # With the same hook, each delivery would be valid for both jobs.
+    copy = cast(JobDocument, {name: value for name, value in job.items() if name != "hook"})
     copy["jobId"] = _free_id(visit, job_id)
     if title := job.get("title"):
         # With a backtick, calling the catalogue would return a Phrase, which is for pages and not for YAML.

@@ -165,7 +165,7 @@ def test_the_order_holds_across_pages(
     assert found == expected
 
 
-@pytest.mark.parametrize(("role", "patterns", "paused"), [("viewer", [], 3), ("runner", ["audit", "line"], 1)])
+@pytest.mark.parametrize(("role", "patterns", "paused"), [("viewer", [], 3), ("runner", ["audit", "*i*"], 1)])
 def test_viewers_and_runners_filter_but_have_no_switch(
     guarded: ConsoleApp, backend: ConsoleBackend, role: str, patterns: list[str], paused: int
 ) -> None:
