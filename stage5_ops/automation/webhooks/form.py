@@ -1,6 +1,5 @@
 """Converts between a job's `hook` and the fields of its form in the console."""
 
-import json
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -15,12 +14,11 @@ POINTER = "pointer-"
 
 
 def texts_of_hook(hook: Mapping[str, Any]) -> dict[str, str]:
-    """Return the texts with which the form opens. `seen` tells later whether somebody else has changed the hook."""
+    """Return the texts with which the form opens."""
     texts = {POINTER + name: pointer for name, pointer in hook.get("params", {}).items()}
     texts["secret"] = hook.get("secret", "")
     texts["events"] = ", ".join(hook.get("events") or ())
     texts["only"] = _conditions_text(hook.get("only", {}))
-    texts["seen"] = json.dumps(hook, sort_keys=True)
     return texts
 
 

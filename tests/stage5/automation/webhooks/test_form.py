@@ -1,6 +1,5 @@
 """An admin adds, changes and removes a job's hook in the console."""
 
-import html
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -11,6 +10,7 @@ from selenium.webdriver import Chrome
 from common.settings import Settings
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.tokens.operations import issue
+from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.access.secrets.conftest import Manager
@@ -38,8 +38,8 @@ def secret_names(backend: Manager) -> list[str]:
     return [secret["name"] for secret in StoreSecrets.on(backend.service).list_secrets()["secrets"]]
 
 
-def seen(browser: Browser, job_id: str) -> str:
-    return html.unescape(re.findall('name="seen" value="([^"]*)"', browser.get(f"/jobs/{job_id}/hook").text)[0])
+def shown_revision(browser: Browser, job_id: str) -> str:
+    return str(re.findall('value="([0-9]+)" data-seen', browser.get(f"/jobs/{job_id}/hook").text)[0])
 
 
 @pytest.mark.long
@@ -66,7 +66,7 @@ def test_a_hook_is_added_from_the_page_of_a_job_and_survives_an_edit(
 
 
 def test_a_refused_hook_leaves_no_secret(console: ConsoleApp, backend: Manager) -> None:
-    form = {"seen": "{}", "pointer-commit": "/after", "only": "ref is main"}
+    form = {"revision": "1", "pointer-commit": "/after", "only": "ref is main"}
     refused = console.browser().post("/jobs/deploy/hook", **form)
     assert (refused.status, 'data-field="only"' in refused.text) == (422, True)
     assert (hook_of(backend, "deploy"), secret_names(backend)) == (None, ["build-hook"])
@@ -74,7 +74,7 @@ def test_a_refused_hook_leaves_no_secret(console: ConsoleApp, backend: Manager) 
 
 def test_a_new_secret_replaces_no_other_and_needs_tls(console: ConsoleApp, backend: Manager) -> None:
     backend.put("deploy.hook", "of-somebody-else", jobs=["other"])
-    form = {"seen": "{}", "pointer-commit": "/after"}
+    form = {"revision": "1", "pointer-commit": "/after"}
     assert "has no TLS" in console.browser().post("/jobs/deploy/hook", None, {"X-Forwarded-Proto": "http"}, **form).text
     assert console.browser().post("/jobs/deploy/hook", **form).status == 201
     assert hook_of(backend, "deploy")["secret"] == "deploy.hook2"
@@ -82,13 +82,13 @@ def test_a_new_secret_replaces_no_other_and_needs_tls(console: ConsoleApp, backe
 
 def test_a_form_changes_only_the_hook_that_it_has_shown(console: ConsoleApp, api: ApiClient, backend: Manager) -> None:
     browser = console.browser()
-    old = seen(browser, "build")
+    old = shown_revision(browser, "build")
     change(api, events=["release"])
-    assert browser.post("/jobs/build/hook", seen=old, remove="1").status == 412
+    assert browser.post("/jobs/build/hook", revision=old, remove="1").status == 412
     form = {"secret": "build-hook", "events": "push, release", "only": "/ref = refs/heads/main"}
-    browser.post("/jobs/build/hook", seen=seen(browser, "build"), **form, **{"pointer-commit": "/after"})
+    browser.post("/jobs/build/hook", revision=shown_revision(browser, "build"), **form, **{"pointer-commit": "/after"})
     assert hook_of(backend, "build") == HOOK | {"events": ["push", "release"]}
-    browser.post("/jobs/build/hook", seen=seen(browser, "build"), remove="1")
+    browser.post("/jobs/build/hook", revision=shown_revision(browser, "build"), remove="1")
     assert (hook_of(backend, "build"), secret_names(backend)) == (None, ["build-hook"])
 
 
@@ -97,7 +97,15 @@ def test_an_operator_finds_the_page_and_learns_whom_to_ask(console: ConsoleApp, 
     browser.log_in(issue(backend.service, "otto", "operator", None, "cli")["token"])
     assert 'href="/jobs/deploy/hook"' in browser.get("/jobs/deploy").text
     assert "Ask an admin" in browser.get("/jobs/deploy/hook").text
-    assert browser.post("/jobs/deploy/hook", seen="{}").status == 403
+    assert browser.post("/jobs/deploy/hook", revision="1").status == 403
+
+
+def test_an_admin_sees_the_command_of_an_operator_that_a_hook_makes_trusted(
+    console: ConsoleApp, backend: Manager
+) -> None:
+    StoreJobs.on(backend.service).put_job("tidy", Job.of({"task": {"content": "sweep"}}), "otto")
+    assert "content: sweep" in console.browser().get("/jobs/tidy/hook").text
+    assert "vouching" not in console.browser().get("/jobs/build/hook").text
 
 
 def test_a_copy_of_a_job_does_not_share_its_hook(console: ConsoleApp) -> None:
