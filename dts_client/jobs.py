@@ -13,6 +13,7 @@ from dts_client.fields import job_document, may_be_period, params_document, peri
 from dts_client.http import Document, Http, Refused, repeat_with, rest_of
 from dts_client.local_zone import PREFER_EFFECTIVE, as_stored, warn_of_definition
 from dts_client.once import start_once
+from dts_client.param_texts import as_pairs
 from dts_client.resources import item_path, read_all, read_item, run_id_for
 from dts_client.selections import uploader, with_bundle_ids
 from dts_client.status import RunWarning, Status, warnings_of
@@ -153,9 +154,13 @@ class Jobs:
                 return run
             rest_until(clock, min(asked + LOOK_EVERY, end))
 
-    def job_runs(self, job_id: str) -> Iterator[Run]:
-        """Yield the runs of a job, newest first. Further pages are read when needed."""
-        entries = read_all(self._http, f"{item_path(PATH, job_id)}/runs", PAGE)
+    def job_runs(self, job_id: str, *, params: Mapping[str, object] | None = None) -> Iterator[Run]:
+        """Yield the runs of a job, newest first. Further pages are read when needed.
+
+        With `params`, like {"day": "2027-03-01"}, it yields only the runs that have all these values.
+        """
+        query = [("param", pair) for pair in as_pairs(params or {})]
+        entries = read_all(self._http, f"{item_path(PATH, job_id)}/runs", PAGE, query)
         return (_run(entry, {**entry, "jobId": job_id}) for entry in entries)
 
     def jobs(self, search: str = "", *, containing: str = "") -> Iterator[Document]:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Any
 
+from dts_client.param_texts import as_texts
 from dts_client.status import Status
 from dts_client.times import Time, time_text, timestamp
 
@@ -28,6 +29,8 @@ class Query:
     """The latest such time."""
     jobs: tuple[str, ...] = ()
     """Only runs of these jobs. In an id, `*` stands for any text."""
+    params: Mapping[str, object] = field(default_factory=dict, kw_only=True)
+    """Only runs of jobs whose parameters have all these values. They are compared as text."""
 
     if TYPE_CHECKING:
         # It takes more types than the fields have.
@@ -43,6 +46,8 @@ class Query:
             since: float | Time | None = None,
             until: float | Time | None = None,
             jobs: tuple[str, ...] = (),
+            *,
+            params: Mapping[str, object] = ...,
         ) -> None: ...
 
     def __post_init__(self) -> None:
@@ -52,6 +57,7 @@ class Query:
         for name in ("since", "until"):
             if (time := getattr(self, name)) is not None:
                 object.__setattr__(self, name, timestamp(time, name))
+        object.__setattr__(self, "params", as_texts(self.params))
 
 
 _TUPLES = [declared.name for declared in fields(Query) if declared.default == ()]

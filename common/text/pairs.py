@@ -22,6 +22,11 @@ def parse_pairs(text: str) -> list[tuple[str, str, str]]:
     return found
 
 
+def typed_pair(text: str) -> str:
+    """Return one `name=value` without the spaces around its parts, and with the sign of an English keyboard."""
+    return "=".join(map(trimmed, re.split("[=＝]", text, maxsplit=1)))
+
+
 def parse_labels(text: str) -> list[tuple[str, str, str]]:
     """Return (name, sign, value) for each label of an agent in `role=db, zone=b`. A value has no comma."""
     found = []

@@ -139,6 +139,14 @@ no_followers_option = click.option(
 again_option = click.option(
     "--again", is_flag=True, help="Insist, although this work is done or may be. For operators; audited."
 )
+param_filter_option = click.option(
+    "-p",
+    "--param",
+    "params",
+    type=PairType(),
+    multiple=True,
+    help="Only runs whose parameter has this value (repeatable: with all of them).",
+)
 json_option = click.option("--json", "as_json", is_flag=True, help="Print one JSON document.")
 
 server_option = click.option(

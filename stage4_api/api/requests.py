@@ -265,6 +265,26 @@ IN_CAPITALS = BeforeValidator(_to_capitals)
 """Statuses and types are stored in capitals."""
 
 
+ParamsAsked = Annotated[
+    tuple[Annotated[str, Field(max_length=2000)], ...],
+    Field(max_length=20, description="runs of jobs with all of these parameters, each as name=value"),
+]
+
+
+def params_asked(pairs: Iterable[str]) -> dict[str, str]:
+    """Return the values in a filter like `day=2027-03-01`, by their names. Raises Problem."""
+    params: dict[str, str] = {}
+    for pair in pairs:
+        name, sign, value = pair.partition("=")
+        if not (name and sign):
+            english = "{} does not name a parameter and its value; write it like day=2027-03-01"
+            raise Problem(problems.BAD_QUERY, phrase("filter.param", english, repr(pair[:100])), parameter="param")
+        if params.setdefault(name, value) != value:
+            english = "the parameter {} is given twice, with different values; remove one"
+            raise Problem(problems.BAD_QUERY, phrase("filter.two-params", english, repr(name)), parameter="param")
+    return params
+
+
 class Listing(BaseModel):
     """Selects the tasks of a list: those that match all parameters."""
 
@@ -278,6 +298,7 @@ class Listing(BaseModel):
         (), max_length=MAX_PATTERNS, description="runs of one of these jobs; * stands for any text"
     )
     tag: tuple[TagAsked, ...] = Field((), description="with all of these tags, each as name:value")
+    param: ParamsAsked = ()
     search: str = Field("", max_length=200, description="with this text in their name, id or function, in any case")
     since: Instant | None = Field(None, description="not older than this; the time is that of `order`")
     until: Instant | None = Field(None, description="not newer than this")
@@ -308,6 +329,7 @@ class Listing(BaseModel):
             since=since,
             until=until,
             jobs=self.job,
+            params=params_asked(self.param),
         )
 
 

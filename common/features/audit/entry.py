@@ -1,7 +1,8 @@
 """Entries of the audit log: who changed what, and who was refused."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import Annotated, TypedDict
 
 from dts_client.json_types import ApiField
@@ -13,6 +14,33 @@ REFUSED = "refused"
 """The verb of requests that the API refused because of their token or rate. All others are changes."""
 NO_FOLLOWERS = "no-followers"
 """Stage 5: the option of a run, a retry or a repair that leaves out the jobs that follow it."""
+
+
+class Detail(StrEnum):
+    """The names in the `details` of an entry."""
+
+    ROLE = "role"
+    JOBS = "jobs"
+    PROJECTS = "projects"
+    ALL_PROJECTS = "allProjects"
+    VALID_DAYS = "validDays"
+    LABELS = "labels"
+    REMOVED_LABELS = "removedLabels"
+    USES = "uses"
+    FOR_SERVER = "forServer"
+    NEW_VALUE = "newValue"
+    ANY_TASK = "anyTask"
+    SECONDS = "seconds"
+    FROM = "from"
+    UNTIL = "until"
+    DAYS = "days"
+    PARAMS = "params"
+    STEPS = "steps"
+    AGENT = "agent"
+    SETTINGS = "settings"
+
+
+DetailValue = str | float | bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +68,8 @@ class AuditEntry:
     """Why the caller made the change, if the operation asks for that."""
     options: Sequence[str] = field(default=(), kw_only=True)
     """The caller's choices that the verb does not show, like NO_FOLLOWERS."""
+    details: Mapping[str, DetailValue] = field(default_factory=dict, kw_only=True, hash=False)
+    """What the caller has asked for, like the role of a new token. Each name is a Detail."""
 
 
 class AuditDocument(TypedDict):
@@ -66,6 +96,8 @@ class AuditDocument(TypedDict):
     project: Annotated[str | None, ApiField(default=None)]
     """The project of what was changed; null for the project default and for the server."""
     reason: Annotated[str | None, ApiField(default=None)]
-    """The reason that the user gave for a pause."""
+    """What the user wrote: the reason of a pause or a repeat, the note of a closing, or the comment of an approval."""
     options: Annotated[list[str], ApiField(default=[])]
     """Has `no-followers` if a run, a retry or a repair was started without the jobs that follow it."""
+    details: Annotated[dict[str, str | float | bool], ApiField(default={})]
+    """What the user has asked for, like the `role` of a new token. Later versions may add names."""

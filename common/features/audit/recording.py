@@ -12,7 +12,7 @@ from common.clock import Clock
 from common.domain.errors import DtsError, Unanswered
 from common.domain.status import Answer
 from common.domain.tracing import caller
-from common.features.audit.entry import NO_FOLLOWERS, AuditEntry
+from common.features.audit.entry import NO_FOLLOWERS, AuditEntry, Detail, DetailValue
 from common.features.audit.store import AuditOperations, encode_entries
 from common.process.logs import request
 from common.store.script_entries import ScriptEntries, offered_entries
@@ -22,6 +22,8 @@ audit_log = logging.getLogger("dts.audit")
 
 MOST_LATE = 10_000
 """How many entries to keep in memory while none can be written. Older ones are dropped first."""
+LONGEST_DETAIL = 500
+"""How many characters of a detail are kept."""
 ALL_NEW_WORK = ""
 """Stands for the ids of all tasks or workflows that a change creates."""
 
@@ -44,6 +46,8 @@ class Audited:
     """The name of the parameter that says why the change is made; '' if the operation has none."""
     options: Callable[[Mapping[str, Any]], Sequence[str]] = field(default=lambda _: (), kw_only=True)
     """Returns the `options` of the entry, from all arguments by their names."""
+    details: Callable[[Mapping[str, Any]], Mapping[Detail, object]] = field(default=lambda _: {}, kw_only=True)
+    """Returns the `details` of the entry, from all arguments by their names. Those that are None are left out."""
     before_new_ids: Callable[[Any], Sequence[str]] | None = field(default=None, kw_only=True)
     """For an operation that creates tasks or a workflow. The script that stores them then adds the entry too.
 
@@ -122,10 +126,31 @@ class AuditRecorder:
                 audit_log.error("%d entries of the audit log are lost, because it can't be written", lost)
 
 
-def audit_entry(verb: str, ids: Sequence[str], by: str, *, reason: str = "", options: Sequence[str] = ()) -> AuditEntry:
+def audit_entry(
+    verb: str,
+    ids: Sequence[str],
+    by: str,
+    *,
+    reason: str = "",
+    options: Sequence[str] = (),
+    details: Mapping[Detail, object] | None = None,
+) -> AuditEntry:
     """Return the entry for a change by the current caller."""
     who = caller.get()
     projects = tuple(who.scope) if who.scope and len(who.scope) == 1 else ()
     author = f"{by}/{who.user}" if who.user else by
     reason = " ".join(reason.split())
-    return AuditEntry(verb, ids, author, who.address, request.get(), projects=projects, reason=reason, options=options)
+    given = {str(name): _detail_value(value) for name, value in (details or {}).items() if value is not None}
+    entry = AuditEntry(verb, ids, author, who.address, request.get(), projects=projects)
+    return replace(entry, reason=reason, options=options, details=given)
+
+
+def _detail_value(value: object) -> DetailValue:
+    """Return a number or a boolean as it is, and anything else as one line of text."""
+    if isinstance(value, int | float):
+        return value
+    if isinstance(value, Mapping):
+        value = [f"{name}={item}" for name, item in value.items()]
+    text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+    text = " ".join(text.split())
+    return text if len(text) <= LONGEST_DETAIL else text[:LONGEST_DETAIL] + "…"

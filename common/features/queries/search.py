@@ -17,6 +17,7 @@ from common.store.keys import Keys
 from common.text.name_patterns import matches
 from common.text.phrases import phrase
 from common.transports.redis.client import redis_errors
+from dts_client.param_texts import has_params
 
 COUNTED = 5000
 """The most tasks to read when counting the matches of a query."""
@@ -37,9 +38,12 @@ class FilterFields(NamedTuple):
     agent: str
     tags: Mapping[str, str]
     job: str = ""
+    params: Mapping[str, object] = {}
 
 
 _FIELDS = ("status", "type", "name", "agent", "tags", "job")
+_PARAMS = "jobParams"
+"""It can be large, so it is read only for a query that asks for parameters."""
 
 
 class IndexEntry(NamedTuple):
@@ -183,9 +187,10 @@ class TaskFinder:
 
     def _matching(self, query: Query, entries: Sequence[IndexEntry]) -> list[IndexEntry]:
         """Return the tasks that match the query, without reading their scripts."""
+        names = (*_FIELDS, _PARAMS) if query.params else _FIELDS
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for entry in entries:
-                pipe.hmget(self._keys.task(entry.task_id), *_FIELDS)
+                pipe.hmget(self._keys.task(entry.task_id), *names)
             answers = pipe.execute(raise_on_error=False)
         traits = {entry.task_id: _traits_in_hash(answer) for entry, answer in zip(entries, answers, strict=True)}
         calls = [task_id for task_id, fields in traits.items() if fields and fields.type == "CALL"]
@@ -212,7 +217,8 @@ def matches_query(query: Query, task: Task) -> bool:
     if (scope := scope_of(query)) and not scope.has(task):
         return False
     job = task.job.job_id if task.job else ""
-    traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job)
+    params = task.job.params if task.job else {}
+    traits = FilterFields(task.status, task.spec.type, task.spec.name, task.agent, task.spec.tags, job, params)
     return _matches(query, task.task_id, traits, function_of(task.spec.type, task.spec.content))
 
 
@@ -231,6 +237,7 @@ def _matches(query: Query, task_id: str, traits: FilterFields | None, function: 
         and (not query.agents or traits.agent in query.agents)
         and (not query.jobs or matches(query.jobs, traits.job))
         and query.tags.items() <= traits.tags.items()
+        and has_params(traits.params, query.params)
         and (not query.search or query.search.casefold() in f"{traits.name}\n{task_id}\n{function}".casefold())
     )
 
@@ -239,11 +246,16 @@ def _traits_in_hash(answer: Any) -> FilterFields | None:
     """Convert the reply to an HMGET of _FIELDS. Returns None if the task does not exist or its key has another type."""
     if not isinstance(answer, list) or answer[0] is None:
         return None
-    status, type_, name, agent, tags, job = (value or "" for value in answer)
+    status, type_, name, agent, tags, job, *params = (value or "" for value in answer)
+    return FilterFields(status, type_, name, agent, pairs_in(tags), job, pairs_in(params[0]) if params else {})
+
+
+def pairs_in(text: str) -> dict[str, Any]:
+    """Return the tags or parameters in a stored field. Those that can't be read match no filter."""
     try:
-        return FilterFields(status, type_, name, agent, dict(json.loads(tags)) if tags else {}, job)
-    except ValueError, TypeError:
-        return FilterFields(status, type_, name, agent, {}, job)
+        return dict(json.loads(text)) if text else {}
+    except ValueError, TypeError, RecursionError:
+        return {}
 
 
 def _after(at: IndexEntry, entry: IndexEntry, *, rising: bool) -> bool:

@@ -7,7 +7,7 @@ import click
 
 from common.domain.errors import Unavailable
 from dts_tools.cli.commands.audit import MOMENT, warn_of_reversed_period
-from dts_tools.cli.options import PairType, json_option, tasks_option
+from dts_tools.cli.options import PairType, json_option, param_filter_option, tasks_option
 from dts_tools.cli.status_filter import ShownStatus, has_status, status_option, stored_statuses
 from dts_tools.output.console import on_terminal, print_json, print_note, print_table
 from dts_tools.output.exit_codes import ExitCode
@@ -31,6 +31,7 @@ _FILTERED_PAGE = 200
 @click.option(
     "-j", "--job", "jobs", metavar="JOB", multiple=True, help="Only tasks of this job; * is any text (repeatable)."
 )
+@param_filter_option
 @click.option("--since", type=MOMENT, help="Only tasks from this time on: 30d, 12h, 30m or 2026-11-07T03:00.")
 @click.option("--until", type=MOMENT, help="Only tasks up to this time.")
 @click.option("--grep", metavar="TEXT", help="Only tasks with this literal text in their output, ignoring case.")
@@ -55,6 +56,7 @@ def list_tasks(ctx: click.Context, /, **options: Any) -> None:
       dts list --status PENDING --oldest-first --limit 10
       dts list --tag team=a --tag stage=nightly --type python --name backup-
       dts list --job 'report*' --status FAILED
+      dts list -p day=2027-03-01 -p region=eu
       dts list --grep 'connection refused' --since 30d
       dts list --limit 1000 | cut -f1,2
       dts list --json | jq -r '.tasks[].taskId'
@@ -137,6 +139,7 @@ def _query(options: Mapping[str, Any]) -> Query:
         agents=tuple(options["agents"]),
         tags=dict(options["tags"]),
         jobs=patterns,
+        params=dict(options["params"]),
         since=options["since"],
         until=options["until"],
         oldest_first=options["oldest_first"],

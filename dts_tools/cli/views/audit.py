@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from dts_client.param_texts import as_text
 from dts_tools.output.console import Cell, on_terminal, print_line, print_table
 
 COLUMNS = ("at", "user", "address", "verb", "ids", "refused", "times", "request")
@@ -57,7 +58,8 @@ def _terminal_row(entry: Mapping[str, Any]) -> Sequence[Cell | str]:
 
 
 def _details(entry: Mapping[str, Any]) -> str:
-    return _joined([_options(entry), f"reason: {entry['reason']}" if entry.get("reason") else ""])
+    details = [f"{name}: {as_text(value)}" for name, value in entry.get("details", {}).items()]
+    return _joined([_options(entry), *details, f"reason: {entry['reason']}" if entry.get("reason") else ""])
 
 
 def _options(entry: Mapping[str, Any]) -> str:

@@ -11,7 +11,7 @@ from common.features.workflows.workflow import WorkflowId
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.models import RunWarning
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import IN_DIGITS
+from stage4_api.api.requests import IN_DIGITS, ParamsAsked
 from stage4_api.api.routes import ApiModel
 from stage4_api.api.schedule_models import EffectiveValues
 from stage4_api.api.workflow_models import EachAgent, ManualWait
@@ -47,6 +47,7 @@ class JobRunListing(BaseModel):
     model_config = _QUERY
 
     limit: Annotated[int, IN_DIGITS] = Field(50, ge=1, le=200, description="the most runs to return")
+    param: ParamsAsked = ()
     cursor: str = Field("", max_length=200, description="nextCursor of the previous page")
 
 

@@ -13,7 +13,7 @@ from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
 from stage4_api.api.long_polling import preferred_wait
 from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import json_body
+from stage4_api.api.requests import json_body, params_asked
 from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
 from stage4_api.api.tasks import log_outcomes
 from stage4_api.api.workflows import wait_for_steps
@@ -66,10 +66,13 @@ def run_job(context: Context, request: Request) -> Reply:
 
 
 def list_job_runs(context: Context, request: Request) -> Reply:
-    """List the runs of a job, newest first. A workflow is one run."""
+    """List the runs of a job, newest first. A workflow is one run. With `param`, a page can be shorter than `limit`, or
+    empty, and still have a nextCursor.
+    """
     job_id = request.path["jobId"]
+    params = params_asked(request.query.param)
     try:
-        page = StoreJobs.on(context.service).job_runs(job_id, request.query.limit, request.query.cursor)
+        page = StoreJobs.on(context.service).job_runs(job_id, request.query.limit, request.query.cursor, params)
     except InvalidTask as error:
         raise Problem(problems.BAD_QUERY, str(error), parameter="cursor") from error
     if page is None:

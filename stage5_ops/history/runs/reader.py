@@ -18,6 +18,7 @@ from common.features.workflows.dependencies import WorkflowTaskState, workflow_s
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.transports.redis.fields import Field
+from dts_client.param_texts import has_params
 from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
@@ -30,6 +31,9 @@ from stage5_ops.history.runs.store import numbered_run, projects_argument, read_
 RUNS_SHOWN = 10
 BATCH = 200
 """How many jobs one script reads, because Redis serves no other client meanwhile."""
+MAX_SCANNED = 1000
+SCAN_SIZE = 200
+"""How many runs of a job are read for one page with a filter, and how many of them at once."""
 
 
 class RunReader:
@@ -62,6 +66,24 @@ class RunReader:
             if not (sure := [run for run in live[job_id].runs if live[job_id].place_of(run).score > border]):
                 raise
             return RunPage(sure, str(live[job_id].place_of(sure[-1])))
+
+    def page_with_params(self, job_id: str, params: Mapping[str, str], limit: int, cursor: str = "") -> RunPage:
+        """Like `page`, but only the runs whose parameters have these values.
+
+        It reads at most MAX_SCANNED runs, so a page can be short or empty, and still be followed by others.
+        """
+        found: list[Run] = []
+        for _ in range(0, MAX_SCANNED, SCAN_SIZE):
+            page = self.page(job_id, SCAN_SIZE, cursor)
+            for run in page.runs:
+                if has_params(run.params, params):
+                    found.append(run)
+                    if len(found) == limit:
+                        return RunPage(found, page.cursor if run is page.runs[-1] else str(page.place_of(run)))
+            cursor = page.cursor
+            if not cursor:
+                break
+        return RunPage(found, cursor)
 
     def newest(self, job_ids: Sequence[str], *, whole: bool) -> list[Sequence[Run]]:
         """Return the newest runs of each job. `whole`: also how they were started."""

@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from common.domain.errors import Unavailable
-from common.features.audit.entry import AuditDocument, AuditQuery
+from common.features.audit.entry import AuditDocument, AuditQuery, DetailValue
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds_or_zero
 
@@ -30,8 +30,13 @@ class Row:
         return sorted({project for entry in self.entries if (project := entry.get("project"))})
 
     @property
-    def reasons(self) -> list[str]:
-        return list(dict.fromkeys(reason for entry in self.entries if (reason := entry.get("reason"))))
+    def reasons(self) -> dict[str, str]:
+        """What the user wrote, each with the verb of its entry."""
+        return {reason: entry["verb"] for entry in self.entries if (reason := entry.get("reason"))}
+
+    @property
+    def details(self) -> list[tuple[str, DetailValue]]:
+        return list(dict.fromkeys(detail for entry in self.entries for detail in entry.get("details", {}).items()))
 
 
 def hides_routine(query: AuditQuery) -> bool:

@@ -11,6 +11,7 @@ from markupsafe import Markup, escape
 
 from common.features.audit.entry import NO_FOLLOWERS, AuditDocument
 from stage5_ops.console.catalogue import Catalogue
+from stage5_ops.console.codes import problem_name
 from stage5_ops.console.formats import format_run_ids
 
 NAMED = 5
@@ -82,6 +83,8 @@ def _sentence(verb: str, ids: Sequence[str], others: Sequence[str], words: Catal
         # A pause can also name schedules without a job, and the list has both.
         page = "/jobs?search="
     rest = ids[NAMED:]
+    if noun == "problem":
+        ids = [problem_name(problem_id, words) for problem_id in ids]
     names = _listed(ids, NAMED, page, words)
     number = "many" if len(ids) > 1 else "one"
     what = escape(words.get(f"audit.{number}.{noun}", "{names}")).format(names=names, n=f"{len(ids):,}")

@@ -19,7 +19,7 @@ from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import with_zone
 from common.service.store_service import StoreService
 from common.text.decoding import trimmed
-from common.text.pairs import parse_pairs
+from common.text.pairs import parse_pairs, typed_pair
 from common.text.phrases import phrase
 from dts_client.run_names import RunName
 from stage4_api.api import requests
@@ -48,7 +48,9 @@ RANGES = (900, 3600, 86_400, 7 * 86_400, 30 * 86_400)
 """The time ranges to choose from, in seconds."""
 STATUSES = (Status.FAILED, Status.RUNNING, Status.PENDING, Status.SUCCESS, Status.CANCELLED)
 """The statuses to choose from. The others last a moment, and are offered with the steps."""
-FILTERS = ("status", "retried", "search", "grep", "name", "job", "type", "agent", "tag", "within", "from", "to")
+MORE_FILTERS = ("name", "job", "type", "agent", "tag", "from", "to")
+"""The filters that are folded away while none of them is used."""
+FILTERS = ("status", "retried", "search", "grep", "param", "within", *MORE_FILTERS)
 PARAMETERS = (*FILTERS, *requests.Listing.model_fields, "steps", "quick", "trail", "zone")
 """All parameters of the page."""
 WAY_BACK = 10
@@ -133,7 +135,7 @@ def list_tasks(visit: PageRequest) -> Response:
         previous=f"{path}?{_query(asked, cursor=trail[-1], trail=' '.join(trail[:-1]))}" if trail else "",
         first=f"{path}?{_query(asked)}" if here else "",
         filtered=any(name in asked for name in FILTERS),
-        more=any(name in asked for name in ("name", "job", "type", "agent", "tag", "from", "to")),
+        more=any(name in asked for name in MORE_FILTERS),
     )
 
 
@@ -299,7 +301,7 @@ def _filter_fields(given: MultiDict[str, str]) -> MultiDict[str, str]:
     asked: MultiDict[str, str] = MultiDict()
     for name, text in given.items(multi=True):
         tags = [f"{tag}:{value}" if sign else tag for tag, sign, value in parse_pairs(text)]
-        words = tags if name == "tag" else [trimmed(text)]
+        words = tags if name == "tag" else [typed_pair(text) if name == "param" else trimmed(text)]
         for word in words:
             if name != "project" and word:
                 asked.add(name, word)

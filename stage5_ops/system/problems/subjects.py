@@ -21,6 +21,16 @@ _OF_NAMES = frozenset({
     Kind.SCHEDULE_BROKEN, Kind.SCHEDULE_STUCK, Kind.FOLLOWER_STUCK, Kind.HOOK_FAILING, Kind.SECRET_UNUSABLE,
     Kind.RUN_LATE, Kind.CALENDAR_EXPIRES, Kind.RESULTS_WITHHELD, Kind.PARAMETER_EMPTY, Kind.DAY_SKIPPED,
 })  # fmt: skip
+_OF_EXISTING = (
+    *AGENT_KINDS,
+    Kind.SCHEDULE_BROKEN,
+    Kind.SCHEDULE_STUCK,
+    Kind.FOLLOWER_STUCK,
+    Kind.HOOK_FAILING,
+    Kind.SECRET_UNUSABLE,
+)
+KINDS_IN_ADVANCE = [kind for kind in Kind if kind in (*_OF_EXISTING, *_OF_THE_SYSTEM, Kind.SERVER_DOWN)]
+"""The kinds that `can_begin` accepts with a fitting subject."""
 
 
 def with_project(store: TaskStore, problem_id: str) -> str:

@@ -8,7 +8,8 @@ from common.domain.responses import ChangeResult
 from common.domain.rights import Role
 from common.domain.status import Answer, Status
 from common.domain.tracing import caller
-from common.features.audit.recording import audit_entry
+from common.features.audit.entry import Detail
+from common.features.audit.recording import Audited, audit_entry
 from common.features.notifications.headers import hide_headers, restore_headers
 from common.features.notifications.urls import hide_urls
 from common.features.operations.codecs import CHANGED
@@ -29,6 +30,8 @@ from stage5_ops.automation.webhooks.store import HookStore
 
 PATH = "/api/v1/projects"
 ONE = f"{PATH}/{{projectId}}"
+# Only the names, because the URL of a receiver can be a secret.
+_CHANGED = Audited("project.set", details=lambda call: {Detail.SETTINGS: list(call["fields"])})
 
 
 class ProjectShown(TypedDict):
@@ -95,7 +98,7 @@ class StoreProjects(Operations):
             self._borrow_machines(project_id, borrow, by, report)
         return ChangeResult(Answer.FENCED if report["obstacles"] else answer, dict(report))
 
-    @changes("project.set", Role.ADMIN, f"PATCH {ONE}", project=From.SCOPE, result=CHANGED)
+    @changes(_CHANGED, Role.ADMIN, f"PATCH {ONE}", project=From.SCOPE, result=CHANGED)
     def set_project(self, project_id: str, fields: Mapping[str, Any], by: str) -> ChangeResult:
         """Change the given settings of a project; null resets one. Only admins of the server change quotas.
 

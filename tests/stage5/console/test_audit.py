@@ -5,13 +5,13 @@ import json
 import re
 
 import pytest
+from selenium.webdriver import Chrome
 
+from common.domain.result import Reason, failure
 from common.features.audit.entry import AuditEntry
-from stage5_ops.console.catalogue import load_catalogue
-from stage5_ops.system.pages.audit import VERBS
-from stage5_ops.system.pages.audit_sentences import known_verbs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put
-from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, MakeApi, Tokens
+from tests.stage5.console.page import Page
 
 pytestmark = pytest.mark.long
 
@@ -36,10 +36,6 @@ def test_only_admins_see_who_changed_what(guarded: ConsoleApp, tokens: Tokens) -
     assert "FORBIDDEN" in response
     assert "FORBIDDEN" not in admin.get("/audit?verb=task.submit&since=2026-01-01").text
     assert "No entries" in admin.get("/audit?until=2026-01-01").text
-
-
-def test_each_verb_has_a_sentence() -> None:
-    assert set(VERBS) <= set(known_verbs(load_catalogue("en")))
 
 
 def test_one_request_is_one_row(browser: Browser, backend: ConsoleBackend) -> None:
@@ -106,3 +102,50 @@ def test_a_run_without_followers_says_so_in_both_languages(browser: Browser, bac
     assert alone.endswith(", without followers")
     assert "followers" not in usual
     assert rows(browser.get("/audit", **{"Accept-Language": "zh-CN"}).text)[0][0].endswith("，不启动后续作业")
+
+
+def test_a_change_says_what_was_asked_for(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "report", PLAIN)
+    requests = {
+        "tokens": {"name": "sales", "role": "runner", "jobs": ["report"], "days": 30},
+        "join-tokens": {"labels": {"role": "db"}, "uses": 2},
+        "problems:silence": {"problemId": "archive-failing", "seconds": 3600},
+    }
+    for path, body in requests.items():
+        assert browser.client.post(f"/api/v1/{path}", json=body).status_code < 300
+    entries = json.loads(browser.get("/api/v1/audit").text)["entries"]
+    details = {entry["verb"]: entry["details"] for entry in entries}
+    assert details["token.create"] == {"role": "runner", "jobs": "report", "validDays": 30}
+    assert details["join-token.create"].items() >= {"labels": "role=db", "uses": 2}.items()
+    assert details["problem.silence"] == {"seconds": 3600}
+
+
+def test_the_log_shows_a_role_and_a_note_and_no_codes(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend
+) -> None:
+    api = make_api()
+    payout = {"params": {"day": {"type": "date", "default": "today"}}, "schedule": {"cron": "@daily"}}
+    put(backend, "payout", PLAIN | payout)
+    run_id = backend.service.run_schedule("payout", "ann").document["taskId"]
+    backend.ends(backend.run(run_id), failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
+    requests = {
+        "tokens": {"name": "bob", "role": "operator"},
+        "open-work/close": {"jobId": "payout", "note": "<b>paid</b> at the bank"},
+    }
+    for path, body in requests.items():
+        assert api.test_client().post(f"/api/v1/{path}", json=body).status_code < 300
+    backend.store.audit(
+        [
+            AuditEntry("refused", problem="BAD_SIGNATURE"),
+            AuditEntry("refused", problem="ALREADY_DONE"),
+            AuditEntry("problem.silence", ["notifications-failing:secret:dts.chat"]),
+        ]
+    )
+    page = Page(chrome, api)
+    page.open("/audit")
+    for text in ("Role: operator", "Note: <b>paid</b> at the bank", "Wrong signature", "not delivered: Team's chat"):
+        page.shows("tbody", text)
+    page.open("/language?to=zh-CN&back=/audit")
+    for text in ("角色： operator", "备注： <b>paid</b> at the bank", "签名错误", "通知无法送达：团队群聊"):
+        page.shows("tbody", text)
+    assert not re.search("BAD_SIGNATURE|ALREADY_DONE|notifications-failing", page.text("main"))

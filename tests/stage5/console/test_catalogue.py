@@ -67,6 +67,7 @@ MADE = (
     "work.paused",
     "join.",
     "severity.",
+    *("problem-kind.", "audit.detail.", "audit.wrote."),
     *("approvals.by.", "approvals.state.", "approvals.done."),
     *("daykind.", "daymark.", "dayoff.", "weekday.", "late-cause.", "sessions.ended", "sessions.gone"),
 )

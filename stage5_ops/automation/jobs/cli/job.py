@@ -9,7 +9,7 @@ import click
 
 from dts_tools.cli.errors import NotFound, Refused
 from dts_tools.cli.groups import Group
-from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.options import api_option, json_option, param_filter_option
 from dts_tools.cli.status_filter import ShownStatus, has_status, status_option
 from dts_tools.output.console import (
     Cell,
@@ -214,13 +214,21 @@ def files(ctx: click.Context, /, job_id: str, path: str | None, as_json: bool, *
 @job.command(short_help="List the runs or the revisions of a job.")
 @job_argument
 @status_option
+@param_filter_option
 @click.option("--revisions", is_flag=True, help="List who changed the job and when; not for runners.")
 @click.option("-l", "--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, help="At most so many.")
 @json_option
 @api_option
 @click.pass_context
 def history(
-    ctx: click.Context, job_id: str, *, statuses: tuple[ShownStatus, ...], revisions: bool, limit: int, as_json: bool
+    ctx: click.Context,
+    job_id: str,
+    *,
+    statuses: tuple[ShownStatus, ...],
+    params: tuple[tuple[str, str], ...],
+    revisions: bool,
+    limit: int,
+    as_json: bool,
 ) -> None:
     """List the runs of a job, newest first, also after the job was removed.
 
@@ -230,6 +238,7 @@ def history(
     \b
     Examples:
       dts job history report
+      dts job history report -p day=2027-03-01
       dts logs "$(dts job history report --limit 1 | cut -f1)"
       dts job history report --revisions
 
@@ -242,9 +251,11 @@ def history(
 
     if revisions and statuses:
         raise click.UsageError("--status and --revisions can't be combined: only runs have a status.")
+    if revisions and params:
+        raise click.UsageError("--param and --revisions can't be combined: only runs have values of parameters.")
     with open_jobs(ctx) as api, api.suggesting(job_id):
         now = api.connection.clock.time()
-        runs = (run for run in api.runs(job_id) if has_status(run.document(), statuses))
+        runs = (run for run in api.runs(job_id, dict(params)) if has_status(run.document(), statuses))
         found: list[Any] = list(islice(api.job_revisions(job_id) if revisions else runs, limit + 1))
     shown = found[:limit]
     if as_json:
@@ -253,6 +264,8 @@ def history(
         console.print_table(views.REVISION_COLUMNS, (views.revision_row(revision, now) for revision in shown))
     elif shown or not console.on_terminal():
         views.print_runs(shown, now)
+    elif params:
+        console.print_note("No run matches.")
     else:
         console.print_note("No run has this status." if statuses else f"No runs. `dts run {job_id}` starts one.")
     if len(found) > limit and console.on_terminal():

@@ -4,17 +4,19 @@ import hashlib
 import json
 import re
 import zlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from common.domain.errors import CorruptTask
 from common.domain.ids import task_id_of
-from common.domain.query import function_of
+from common.domain.query import Query, function_of
 from common.domain.status import Status
+from common.features.queries.search import pairs_in
 from common.features.stage5.manual_waits import ManualWait, seconds_waited
 from common.features.stage5.run_warnings import steps_without_machines
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
 from common.text.timestamps import to_ms_or_zero
+from dts_client.param_texts import as_text
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.objects.names import task_prefix
 from stage5_ops.history.archive.sql.records import ArchivedTask, ArchivedWorkflow
@@ -23,6 +25,8 @@ Row = dict[str, Any]
 DAY_MS = 86_400_000
 FUNCTION_MARK = "\t"
 """Precedes a call's function in the column `folded`. Names and ids can't have it."""
+PARAM_MARK = "="
+"""Precedes the value of a parameter in `task_tags`. No tag begins with it."""
 MAX_INDEXED = 400
 """How many characters of a value are indexed. Valid ones are shorter; PostgreSQL refuses more than 2,700 bytes."""
 
@@ -99,11 +103,18 @@ def tag_text(name: str, value: str) -> str:
 def tags_of(task: ArchivedTask) -> set[str]:
     """Return a task's rows in `task_tags`. As in Redis, tags that can't be read match no filter."""
     bundle = {task.stored.files[:MAX_INDEXED]} - {""}
-    try:
-        tags = dict(json.loads(task.stored.tags_json or "{}"))
-        return bundle | {tag_text(name, value) for name, value in tags.items()}
-    except ValueError, TypeError, RecursionError:
-        return bundle
+    tags = {tag_text(name, value) for name, value in pairs_in(task.stored.tags_json).items()}
+    return bundle | tags | param_tags(pairs_in(task.stored.job_params_json))
+
+
+def param_tags(params: Mapping[str, object]) -> set[str]:
+    """Return the values of parameters as they are stored in `task_tags`."""
+    return {PARAM_MARK + tag_text(name, as_text(value)) for name, value in params.items()}
+
+
+def wanted_tags(query: Query) -> list[str]:
+    """Return the rows in `task_tags` that a task must have to match the query."""
+    return [*(tag_text(name, value) for name, value in query.tags.items()), *sorted(param_tags(query.params))]
 
 
 def task_run(task: ArchivedTask, workflow_job: str | None) -> Row | None:

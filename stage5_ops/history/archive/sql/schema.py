@@ -92,7 +92,7 @@ task_tags = Table(
     Index("task_tags_by_tag", "tag", "task"),
     sqlite_with_rowid=False,
 )
-"""The tags of each task, and two things that no tag can look like: its bundle, and its run (run_numbers.py)."""
+"""The tags of each task, and things that no tag can look like: its bundle, parameters and run (run_numbers.py)."""
 
 outputs = Table(
     "outputs",

@@ -48,8 +48,8 @@ def test_the_console_silences_a_healthy_agent_and_shows_the_disks(own_site: Site
     agent = own_site.join("db1")
     chrome.get(f"{own_site.url}/problems")
     chrome.find_element("name", "token").send_keys(own_site.server.token + "\n")
-    (field,) = until(lambda: chrome.find_elements("css selector", "[name=problem][type=text]"), within=60)
-    field.send_keys("agent-lost:db1\n")
+    (field,) = until(lambda: chrome.find_elements("css selector", "[name=subject]"), within=60)
+    field.send_keys("db1\n")
     until(lambda: "agent-lost:db1 is silenced until" in own_site.dts("status").stderr, within=60)
 
     def shows(page: str, path: Path) -> bool:

@@ -12,7 +12,7 @@ from common.features.stage5.teams.indexes import scope_of
 from common.text.name_patterns import matches
 from stage5_ops.history.archive.sql import projects
 from stage5_ops.history.archive.sql.columns import LAST_CHARACTER, Position, SafeText
-from stage5_ops.history.archive.sql.rows import FUNCTION_MARK, tag_text
+from stage5_ops.history.archive.sql.rows import FUNCTION_MARK, wanted_tags
 from stage5_ops.history.archive.sql.schema import jobs, task_tags, tasks
 
 Condition = sa.ColumnElement[bool]
@@ -59,7 +59,7 @@ def conditions(query: Query, table: sa.FromClause = tasks) -> list[Condition]:
         found.append(Position(row.folded, sa.literal(query.search.casefold(), SafeText)) > 0)
     if query.jobs:
         found.append(_of_jobs(row.job, query.jobs))
-    return found + [_has_tag(table, tag_text(name, value)) for name, value in query.tags.items()]
+    return found + [_has_tag(table, tag) for tag in wanted_tags(query)]
 
 
 def begins_with(column: sa.ColumnElement[str], prefix: str) -> Condition:

@@ -22,7 +22,7 @@ from stage5_ops.history.archive.sql.columns import safe_text
 from stage5_ops.history.archive.sql.lists import filters
 from stage5_ops.history.archive.sql.lists.filters import Condition
 from stage5_ops.history.archive.sql.records import ListEntry, ListPage
-from stage5_ops.history.archive.sql.rows import tag_text
+from stage5_ops.history.archive.sql.rows import wanted_tags
 from stage5_ops.history.archive.sql.schema import task_tags, tasks
 
 FIRST_WINDOW = 1000
@@ -179,8 +179,8 @@ def _ranges(query: Query) -> list[list[Condition]]:
 def _candidates(query: Query, dialect: str) -> Iterator[Select]:
     """Yield, for each filter with an index, the ids of the tasks that it allows."""
     ids = sa.select(tasks.c.id)
-    for name, value in query.tags.items():
-        yield sa.select(task_tags.c.task).where(task_tags.c.tag == tag_text(name, value))
+    for tag in wanted_tags(query):
+        yield sa.select(task_tags.c.task).where(task_tags.c.tag == tag)
     if (containing := _containing(dialect, query.search)) is not None:
         yield containing
     if names_function(query):

@@ -9,15 +9,15 @@ import sqlalchemy as sa
 
 from common.domain.errors import BadSetting
 from stage5_ops.history.archive.sql.connections import Connections
-from stage5_ops.history.archive.sql.migrations import project_columns, waited_column
+from stage5_ops.history.archive.sql.migrations import param_tags, project_columns, waited_column
 from stage5_ops.history.archive.sql.schema import metadata, properties
 
 log = logging.getLogger("dts.archive")
 
 VERSIONS = ("0001",)
 """The revisions in versions/, oldest first."""
-ADDITIONS = (project_columns, waited_column)
-"""Columns that a database can lack although it has the newest version of the schema. `migrate` adds them."""
+ADDITIONS = (project_columns, waited_column, param_tags)
+"""Columns and rows that a database can lack although it has the newest version of the schema. `migrate` adds them."""
 VERSION_TABLE = "dts_schema_version"
 TIMEOUT = 3600.0
 """How long a migration may take, in seconds."""
