@@ -1,7 +1,7 @@
 """A real browser: headless Chromium with a new profile."""
 
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -22,8 +22,8 @@ FLAGS = (
 
 
 @contextmanager
-def chromium(*, size: str = "1280,900", language: str = "en") -> Iterator[Chrome]:
-    """Start a browser. Raises MissingServer if it is not installed."""
+def chromium(*, size: str = "1280,900", language: str = "en", flags: Sequence[str] = ()) -> Iterator[Chrome]:
+    """Start a browser, whose `flags` override the usual ones. Raises MissingServer if it is not installed."""
     binary = SHELL if SHELL.exists() else CHROMIUM
     if not (binary.exists() and DRIVER.exists()):
         raise MissingServer("no Chromium is here; apt install chromium-headless-shell chromium-driver")
@@ -38,6 +38,7 @@ def chromium(*, size: str = "1280,900", language: str = "en") -> Iterator[Chrome
             f"--window-size={size}",
             f"--lang={language}",
             f"--accept-lang={language}",
+            *flags,
         ):
             options.add_argument(flag)
         options.add_experimental_option("prefs", {"intl.accept_languages": language})

@@ -3,6 +3,8 @@
 import os
 import re
 import secrets
+import select
+import socket
 import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -13,6 +15,7 @@ from typing import Self
 from dts_tools.lab.until import until
 from stage5_ops.base.children import die_with
 from stage5_ops.hosting.server.certificates import CertificateAuthority
+from tests.stage5.automation.notifications.servers import serving
 from tests.stage5.deployment_files import DEPLOY
 from tests.stage5.processes import Words, run_dts
 
@@ -61,6 +64,24 @@ class Network:
     def dts(self, name: str, words: Words, env: dict[str, str], given: str = "") -> subprocess.CompletedProcess[str]:
         """Run a command of dts on this machine."""
         return run_dts(words, env | self.variables(name), Path("/"), given)
+
+    @contextmanager
+    def relay(self, name: str) -> Iterator[int]:
+        """Yield a port of the test's own machine, whose connections the machine `name` makes to the server's port."""
+
+        def handle(near: socket.socket) -> None:
+            # This moves only the thread of this connection.
+            with Path(f"/run/netns/{self._prefix}-{name}").open() as namespace:
+                os.setns(namespace, os.CLONE_NEWNET)
+            with socket.create_connection((SERVER, self._port)) as far:
+                while True:
+                    for end in select.select([near, far], [], [])[0]:
+                        if not (data := end.recv(65_536)):
+                            return
+                        (far if end is near else near).sendall(data)
+
+        with serving(handle) as port:
+            yield port
 
     def run(self, name: str, command: str) -> str:
         return subprocess.check_output([*self.on(name), *command.split()], text=True)

@@ -3,7 +3,7 @@
 import json
 import shlex
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -12,11 +12,15 @@ import pytest
 
 from common.domain.status import FINAL
 from common.store.tasks import TaskStore
+from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.token_format import JoinToken
 from stage5_ops.agents.joined.run import REVOKED
 from tests.stage5.agents.joined.machines import SERVER, Network, nginx
 from tests.stage5.agents.joined.servers import JoinedAgent, Site
+from tests.stage5.console.chromium import chromium
+from tests.stage5.console.server_page import ServerPage
+from tests.support.needs import skip_or_fail
 
 pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.needs("root", "ip", "iptables", "nginx")]
 
@@ -42,9 +46,21 @@ class Company:
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
-    def join(self, name: str, label: str, users: str = "") -> tuple[JoinedAgent, JoinToken]:
-        """Run the printed command on a new machine."""
-        *words, url, token = shlex.split(self.dts("agent", "token", "--label", label))
+    @contextmanager
+    def console(self) -> Iterator[ServerPage]:
+        """The console in a browser on the admin's laptop. The admin accepts the server's certificate."""
+        self.network.add("laptop")
+        with self.network.relay("laptop") as port:
+            only_the_server = f"--host-resolver-rules=MAP {SERVER} 127.0.0.1:{port}, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
+            try:
+                with chromium(flags=(only_the_server, "--ignore-certificate-errors")) as chrome:
+                    yield ServerPage(chrome, self.url, self.site.server.token)
+            except MissingServer as error:
+                skip_or_fail(error)
+
+    def join(self, name: str, command: str, users: str = "") -> tuple[JoinedAgent, JoinToken]:
+        """Run a command that dts has shown on a new machine."""
+        *words, url, token = shlex.split(command)
         assert (words, url) == (["dts", "agent", "join"], self.url)
         self.network.add(name)
         agent = self.site.agent(name, {"DTS_USERS": users, "DTS_TASK_USER": "", **self._trust})
@@ -87,8 +103,8 @@ def company(request: pytest.FixtureRequest, home: Path) -> Iterator[Company]:
 
 
 def test_machines_join_run_a_crontab_outlast_the_server_and_are_revoked(company: Company, home: Path) -> None:
-    db1, token = company.join("db1", "role=db", users="root,daemon")
-    web1, _ = company.join("web1", "role=web")
+    db1, token = company.join("db1", company.dts("agent", "token", "--label", "role=db"), users="root,daemon")
+    web1 = join_by_the_console(company)
     assert bool(token.fingerprint) == bool(company.site.ca)
     assert company.network.listening("db1") == company.network.listening("web1") == []
     public = [address for address in company.network.listening("server") if not address.startswith("127.")]
@@ -98,6 +114,21 @@ def test_machines_join_run_a_crontab_outlast_the_server_and_are_revoked(company:
     restart_the_server_during_a_task(company, home)
     revoke_a_busy_agent(company, web1, home)
     company.dts("doctor", "--history", "--redis-url", f"unix://{company.site.server.data}/store/valkey.sock")
+
+
+def join_by_the_console(company: Company) -> JoinedAgent:
+    with company.console() as page:
+        page.open("/join")
+        page.type("[name=labels]", "role=web")
+        page.click("#create")
+        page.shows("#command", "dts agent join")
+        assert page.text(".wrong") == ""
+        web1, token = company.join("web1", page.text("#command"))
+        assert bool(token.fingerprint) == bool(company.site.ca)
+        page.open("/agents")
+        page.shows("tr[data-key=web1]", "role=web")
+        page.shows("tr[data-key=web1] .status", "live")
+    return web1
 
 
 def run_a_system_crontab(company: Company, db1: JoinedAgent, home: Path) -> None:
