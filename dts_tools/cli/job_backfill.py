@@ -13,7 +13,6 @@ from dts_tools.cli.open_retry import (
     agrees,
     has_succeeded,
     note_address,
-    note_failed_followers,
     values_of,
     wait_for_repair,
 )
@@ -45,7 +44,7 @@ def backfill_job(connection: TaskConnection, job_id: str, options: Mapping[str, 
         note_address(connection, repair, "backfill")
     if repair and options["wait"]:
         repair = wait_for_repair(connection, repair)
-        _note_rest(plan, repair, options)
+        _note_rest(plan["jobId"], repair, options)
     if as_json:
         print_json({"plan": plan, "repair": repair})
     if options["dry_run"]:
@@ -53,22 +52,18 @@ def backfill_job(connection: TaskConnection, job_id: str, options: Mapping[str, 
     elif may_start and not repair:
         print_note("Nothing was started. With --yes, it starts without a question.")
         return ExitCode.USAGE
-    return _exit_code(connection, plan, repair if options["wait"] else None)
+    return _exit_code(plan, repair if options["wait"] else None)
 
 
-def _note_rest(plan: Document, repair: Document, options: Mapping[str, Any]) -> None:
+def _note_rest(job_id: str, repair: Document, options: Mapping[str, Any]) -> None:
     """Work that a repeat has not reached is still done, so no list has it."""
-    states = {item["workId"]: item["state"] for item in repair["items"]}
-    rest = [work for work in plan["runs"] if states.get(work["workId"]) in ("failed", "skipped")]
-    if rest and options["again"]:
-        flags = "--again --no-followers" if options["no_followers"] else "--again"
-        print_note(
-            f"Not recomputed: {len(rest):,}. To go on: dts backfill {plan['jobId']} --days {_span(rest)} {flags}"
-        )
+    flags = "--again --no-followers" if options["no_followers"] else "--again"
+    for days in repair["rest"] if options["again"] else ():
+        print_note(f"Not recomputed. To go on: dts backfill {job_id} --days {days} {flags}")
 
 
-def _exit_code(connection: TaskConnection, plan: Document, ended: Document | None) -> int:
-    if ended and (note_failed_followers(connection, ended, plan["followers"]) or not has_succeeded(ended)):
+def _exit_code(plan: Document, ended: Document | None) -> int:
+    if ended and not has_succeeded(ended):
         return ExitCode.FAILED
     is_complete = all(work["reason"]["code"] in _NEEDS_NO_ACTION for work in plan["leftOut"])
     return ExitCode.OK if is_complete else ExitCode.REFUSED

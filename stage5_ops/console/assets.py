@@ -13,6 +13,7 @@ FONT = "inter-4.woff2"
 KINDS: Mapping[str, str] = {
     "console.css": "text/css; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
+    "day-range.js": "text/javascript; charset=utf-8",
     "days.css": "text/css; charset=utf-8",
     "days.js": "text/javascript; charset=utf-8",
     "editor.js": "text/javascript; charset=utf-8",

@@ -44,6 +44,8 @@ def open_work_of(record: Record, reason: Reason, rule: Rule, names: Names, follo
         cause=_cause(details.fields["cause"]) if "cause" in details.fields else None,
         running=record.running_run,
     )
+    if record.waits_in_repair:
+        work["inRepair"] = True
     if rule.period_type == "hour" and piece.period.day:
         work["dayOfHour"] = piece.period.day
     if record.other_success and is_seen:

@@ -4,6 +4,8 @@ from collections.abc import Sequence
 
 from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
+from stage5_ops.automation.open_work.keys import OPEN_LISTS
+from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.store import OpenWorkStore
 
 
@@ -17,6 +19,18 @@ def count_missing(store: TaskStore, patterns: Sequence[str] | None) -> dict[str,
     if patterns is not None:
         job_ids = work.jobs_matching(patterns, job_ids)
     return dict(zip(job_ids, work.open_counts(job_ids, all_reasons=True), strict=True))
+
+
+def is_any_left_to_repair(store: TaskStore) -> bool:
+    """Return whether a missing run of the caller's jobs is neither in progress nor in a repair. Raises Unavailable."""
+    records = RecordStore(store)
+    for job_id in OpenWorkStore(store, scope()).job_ids(all_reasons=True):
+        under_way = records.under_way(job_id)
+        # If a list has more than is under way, one further id is enough to show that.
+        (lists,) = records.listed([job_id], OPEN_LISTS, len(under_way) + 1)
+        if any(work_id not in under_way for listed in lists.values() for work_id, _ in listed):
+            return True
+    return False
 
 
 def without_days(store: TaskStore, job_ids: Sequence[str]) -> list[str]:

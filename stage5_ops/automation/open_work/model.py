@@ -115,6 +115,8 @@ class OpenWork(TypedDict):
     """An unfinished run of the same work."""
     partlyDoneBy: str | None
     """The name of another run that has done some of its steps since, and did not succeed."""
+    inRepair: NotRequired[bool]
+    """True while it waits in a repair or a backfill, which will start it."""
     dayOfHour: NotRequired[str]
     """If its period is an hour: the day on which that begins in the job's time zone."""
     otherSuccess: NotRequired[str]
@@ -196,6 +198,11 @@ def is_certain(work: OpenWork) -> bool:
     return work["reason"] in ("failed", "paused")
 
 
+def is_under_way(work: OpenWork) -> bool:
+    """Return whether this work is running, or waits in a repair."""
+    return bool(work["running"] or work.get("inRepair"))
+
+
 def repair_command(reason: Reason, job_id: str = "") -> str:
     """Return the command that also runs the work with this reason."""
     return " ".join(filter(None, ["dts retry --open", job_id, "--also", reason]))
@@ -237,12 +244,6 @@ def is_for_day(work: OpenWork, day: str) -> bool:
 def has_values(params: Mapping[str, Value], pairs: Sequence[str]) -> bool:
     """Return whether some parameters have all of these NAME=VALUE."""
     return {f"{name}={as_text(value)}" for name, value in params.items()}.issuperset(pairs)
-
-
-def dates_in(params: Mapping[str, Value]) -> list[str]:
-    """Return the values of date parameters, which can be lists or empty."""
-    lists = (value if isinstance(value, list) else [value] for value in params.values())
-    return [str(item) for items in lists for item in items if item]
 
 
 def declinable_work(plan: Mapping[str, Any]) -> dict[str, list[str]]:

@@ -10,7 +10,7 @@ from common.features.schedules.stage5 import stored_calendars
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.transports.redis.client import redis_errors
-from stage5_ops.automation.open_work.keys import BATCH, listed_key, work_key
+from stage5_ops.automation.open_work.keys import BATCH, UNFINISHED, listed_key, work_key
 from stage5_ops.automation.open_work.owed.other_values import meant_series, series_asking
 from stage5_ops.automation.open_work.records import Record
 from stage5_ops.automation.open_work.rules.periods import start_in_utc
@@ -36,9 +36,9 @@ class RecordStore:
         found = {}
         for batch in batches(list(keys), BATCH):
             rows = self._reads.call("read_records", "", [], [part for key in batch for part in key])
-            for key, (text, running) in zip(batch, rows, strict=True):
+            for key, (text, running, is_planned) in zip(batch, rows, strict=True):
                 if text:
-                    found[key] = Record(json.loads(text), json.loads(running or "{}"))
+                    found[key] = Record(json.loads(text), json.loads(running or "{}"), is_planned=bool(is_planned))
         return found
 
     def of_job(self, job_id: str, work_ids: Iterable[str]) -> list[Record]:
@@ -70,6 +70,13 @@ class RecordStore:
         """Return whether any work of a job waits in a plan."""
         with redis_errors():
             return bool(self._redis.exists(self._key(job_id, "planned")))
+
+    def under_way(self, job_id: str) -> set[str]:
+        """Return the ids of a job's work that waits in a plan, or has a run in progress."""
+        with redis_errors():
+            planned = self._redis.smembers(self._key(job_id, "planned"))
+            running = self._redis.zrangebylex(self._keys.namespace + UNFINISHED, f"[{job_id} ", f"({job_id}!")
+        return {*map(str, planned), *(str(entry).split()[1] for entry in running)}
 
     def horizon(self, job_id: str) -> str:
         """Return the last period whose work may have been done without a record, or ''."""

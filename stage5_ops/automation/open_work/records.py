@@ -49,6 +49,8 @@ class Record:
     """The `run` and `number` of an unfinished run of this work, if any."""
     other_success: Record | None = None
     """A record of the same period that is done with values which no schedule has."""
+    is_planned: bool = False
+    """Whether a repair or a backfill has yet to start it."""
 
     @cached_property
     def piece(self) -> Piece:
@@ -76,6 +78,11 @@ class Record:
         """Why it is open, or None. It stays open while a run is in progress."""
         status = self.settled_or_reason
         return None if status in ("done", "closed", "waiting", "blocked", "running", "") else status
+
+    @property
+    def waits_in_repair(self) -> bool:
+        """Whether a repair or a backfill will start it, so that nobody has to act."""
+        return self.is_planned and self.status not in ("running", "closed")
 
     @property
     def waits_for(self) -> WaitsFor | None:

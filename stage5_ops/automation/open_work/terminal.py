@@ -13,6 +13,7 @@ from stage5_ops.automation.open_work.model import (
     RepairRule,
     WaitingWork,
     is_certain,
+    is_under_way,
     repair_command,
     superseded_advice,
     unknown_cause,
@@ -101,7 +102,7 @@ def note_open_work(found: OpenWorkList | None, shown: set[str], paused: Collecti
     print_note(f"`dts retry --open` repairs open work, and `dts job close {what} --note TEXT` closes it without a run.")
     if any(work["jobId"] in paused for work in listed):
         print_note("A repair takes the work of a paused job only after `dts job resume JOB`.")
-    doubtful = [work for work in listed if not is_certain(work)]
+    doubtful = [work for work in listed if not (is_certain(work) or is_under_way(work))]
     for work in {work["jobId"]: work for work in doubtful if work["supersededBy"]}.values():
         print_note(superseded_advice(work))
     for reason in sorted({work["reason"] for work in doubtful}):
@@ -173,14 +174,21 @@ def describe_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
         text += f" for {days}"
     if work["leftOutByPause"]:
         text += f" (left out by {_name_pause(work)})"
-    if work.get("otherSuccess"):
-        text += f" (unknown: {unknown_cause(work)})"
-    elif why := _REASONS.get(work["reason"]):
+    if why := _why_open(work):
         text += f" ({why})"
-    elif work["reason"] == "failed" and not work["hasRun"]:
-        text += " (failed or rolled back in another workflow)"
     if newer := work.get("supersededBy"):
         text += f" ({newer} has succeeded since)"
     if work["running"]:
         text += f" ({work['running']['name']} is in progress)"
     return text
+
+
+def _why_open(work: OpenWork) -> str:
+    """Return '' for a plain failure, and for work that is running."""
+    if work.get("inRepair"):
+        return "waits in a repair or backfill"
+    if work.get("otherSuccess"):
+        return f"unknown: {unknown_cause(work)}"
+    if work["reason"] == "failed" and not work["hasRun"]:
+        return "failed or rolled back in another workflow"
+    return "" if work["running"] else _REASONS.get(work["reason"], "")

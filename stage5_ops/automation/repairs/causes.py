@@ -15,18 +15,26 @@ from stage5_ops.history.runs.recent import Cause
 
 def read_origins(store: TaskStore, works: Collection[OpenWork]) -> dict[str, WorkOrigin]:
     """Return why each piece is open, by its `choice`. Raises Unavailable."""
-    task_ids = [work["cause"]["taskId"] for work in works if work["cause"] and work["reason"] == "failed"]
+    failed = [work for work in works if work["reason"] == "failed"]
+    causes = dict(zip(map(_choice, failed), read_causes(store, failed), strict=True))
+    return {_choice(work): WorkOrigin(reason=work["reason"], cause=causes.get(_choice(work))) for work in works}
+
+
+def read_causes(store: TaskStore, works: Collection[OpenWork]) -> list[Cause | None]:
+    """Return for each piece how its newest run has failed, if it has. Raises Unavailable."""
+    task_ids = [work["cause"]["taskId"] for work in works if work["cause"]]
     tasks = {}
     with suppress(ArchiveUnavailable):
         tasks = {task.task_id: task for task in store.get_many_or_errors(task_ids) if isinstance(task, Task)}
-    origins = {}
-    for work in works:
-        origins[f"{work['jobId']}/{work['workId']}"] = WorkOrigin(reason=work["reason"], cause=_cause(work, tasks))
-    return origins
+    return [_cause(work, tasks) for work in works]
+
+
+def _choice(work: OpenWork) -> str:
+    return f"{work['jobId']}/{work['workId']}"
 
 
 def _cause(work: OpenWork, tasks: dict[str, Task]) -> Cause | None:
-    if work["reason"] != "failed" or not work["cause"]:
+    if not work["cause"]:
         return None
     cause = Cause(**work["cause"], agent="", result="", error="", recovered=False)
     task = tasks.get(cause["taskId"])

@@ -31,6 +31,8 @@ class RepairWork(TypedDict):
     """The number of that run."""
     runName: NotRequired[str | None]
     """Its name, if that is known. A run from before a renaming has that of the former job."""
+    days: NotRequired[list[str]]
+    """The dates that it works on, or else the day or time at which it was due."""
     period: NotRequired[str]
     """In a backfill: the hour, day or month that it works on."""
 
@@ -91,6 +93,19 @@ class RepairItem(RepairWork):
     state: ItemState
     reason: RepairReason | None
     """Why it waits, or was skipped."""
+    cause: NotRequired[Cause | None]
+    """How its run has failed in this repair, if that is known."""
+
+
+class Backfill(TypedDict):
+    """What a repair that is a backfill was asked for."""
+
+    jobId: str
+    days: str
+    """From the first to the last period of its runs, like 2026-12-01..2026-12-31."""
+    again: bool
+    """Whether it repeats work that was done."""
+    followers: bool
 
 
 class RepairSummary(TypedDict):
@@ -105,9 +120,16 @@ class RepairSummary(TypedDict):
     stoppedBy: str | None
     counts: dict[ItemState, int]
     """How many of its items have each state; also 0."""
+    failedFollowers: int
+    """How many runs of followers have failed during it. A list has this number only for repairs that have ended."""
+    backfill: Backfill | None
 
 
 class Repair(RepairSummary):
     """A repair with its work, in order."""
 
     items: list[RepairItem]
+    followerFailures: list[RepairItem]
+    """The first 100 of the `failedFollowers`."""
+    rest: list[str]
+    """For a backfill that has ended: the ranges of days that failed or were not reached."""

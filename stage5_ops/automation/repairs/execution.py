@@ -12,6 +12,7 @@ from common.domain.errors import CorruptTask, QueueFull, Rejected
 from common.domain.status import Answer, Status
 from common.features.workflows.dependencies import workflow_status
 from common.store.tasks import TaskStore
+from stage5_ops.automation.repairs.outcomes import read_cause, read_failed_followers
 from stage5_ops.automation.repairs.reasons import reason
 from stage5_ops.automation.repairs.starting import start_item
 from stage5_ops.automation.repairs.store import UNFINISHED, Item, Progress, RepairStore, StoredRepair
@@ -49,7 +50,8 @@ class Execution:
         for queue in self._queues.values():
             self._advance_queue(queue)
         if not any(self._queues.values()):
-            self._repairs.end(self._repair.repair_id)
+            followers = read_failed_followers(self._store, self._items, self._repair.created_at)
+            self._repairs.end(self._repair.repair_id, followers)
         return self._has_moved
 
     def is_ahead_of(self, summary: StoredRepair) -> bool:
@@ -97,7 +99,7 @@ class Execution:
             if obstacle := self._repairs.obstacle(ticket, progress.state):
                 new = _held_by(progress, *obstacle)
             elif progress.state == "running":
-                new = self._outcome(progress)
+                new = self._outcome(item, progress)
             else:
                 answer = start_item(self._store, item, ticket, by)
                 if answer is Answer.OK:
@@ -120,7 +122,7 @@ class Execution:
             return progress
         return Progress("skipped", reason(_REFUSALS.get(answer, "not-retried")))
 
-    def _outcome(self, progress: Progress) -> Progress:
+    def _outcome(self, item: Item, progress: Progress) -> Progress:
         ref = RunRef.parse(progress.run)
         if ref.kind == "task":
             task = self._store.get(ref.id)
@@ -130,7 +132,9 @@ class Execution:
             status = workflow_status(self._store.members(stored.only_steps())) if stored else None
         if status and not status.final:
             return progress
-        return replace(progress, state="succeeded" if status is Status.SUCCESS else "failed", reason=None)
+        if status is Status.SUCCESS:
+            return replace(progress, state="succeeded", reason=None)
+        return replace(progress, state="failed", reason=None, cause=read_cause(self._store, item))
 
 
 def _is_after_failure(item: Item, failed_schedules: set[str]) -> bool:

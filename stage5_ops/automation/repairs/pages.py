@@ -1,12 +1,14 @@
 """The pages of repairs: their progress, and the list of earlier ones."""
 
+from urllib.parse import urlencode
+
 from flask import Response
 
 from common.features.operations.declarations import role_of
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.repairs.closing_pages import CLOSING_PAGES
-from stage5_ops.automation.repairs.documents import Repair, RepairItem
+from stage5_ops.automation.repairs.documents import Backfill, Repair, RepairItem
 from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.plan_pages import show_plan, start
 from stage5_ops.console.page_request import PageRequest, PageRoute
@@ -22,7 +24,21 @@ def show(visit: PageRequest) -> Response:
         raise Problem(NOT_FOUND, visit.words("repairs.unknown"))
     missing = missing_runs(visit) if repair["finishedAt"] else None
     still_missing = sum((missing or {}).values())
-    return visit.page("repair.html", live=True, still_missing=still_missing, repair=repair, shown=_shown(repair))
+    backfill = repair["backfill"]
+    rest = {days: _plan_address(backfill, days) for days in repair["rest"]} if backfill else {}
+    shown = _shown(repair)
+    return visit.page("repair.html", live=True, still_missing=still_missing, repair=repair, shown=shown, rest=rest)
+
+
+def _plan_address(backfill: Backfill, days: str) -> str:
+    """Return the page with the plan of the same backfill for other days."""
+    first, _, last = days.partition("..")
+    query = {"from": first, "until": last or first}
+    if backfill["again"]:
+        query["again"] = "on"
+    if not backfill["followers"]:
+        query["followers"] = "no"
+    return f"/jobs/{backfill['jobId']}/backfill?{urlencode(query)}#missing"
 
 
 def _shown(repair: Repair) -> list[RepairItem]:

@@ -5,19 +5,19 @@ from dataclasses import dataclass, field
 from typing import get_args
 
 from common.text.phrases import id_of, values_of
-from stage5_ops.automation.open_work.model import Reason, dates_in
+from stage5_ops.automation.open_work.model import Reason
 from stage5_ops.automation.repairs.documents import LeftOutWork, PlannedWork, RepairWork, WorkList, WorkOrigin
 from stage5_ops.automation.repairs.store import CHOSEN, Item
-from stage5_ops.base.work import DATE
 from stage5_ops.history.runs.causes import cause_key
 from stage5_ops.history.runs.recent import Cause
 
 DOUBTFUL = "doubtful"
 OTHER = "other"
 """The group of work whose reason is not known, like that of a selected run which is not open."""
+IN_REPAIR = "in-repair"
 LARGEST_OPEN_GROUP = 6
 LINES_ON_SCREEN = 17
-_ORDER = (DOUBTFUL, "failed", "missed", "cancelled", *get_args(Reason), OTHER)
+_ORDER = (DOUBTFUL, "failed", "missed", "cancelled", *get_args(Reason), IN_REPAIR, OTHER)
 _DOUBT = "repairs.other-values"
 """The note which says that another run may have done the work."""
 
@@ -37,7 +37,8 @@ class Row:
 
     @property
     def dates(self) -> list[str]:
-        return [value for value in dates_in(self.work["params"]) if DATE.fullmatch(value)]
+        """The hours, days or months that it works on."""
+        return [day for day in self.work.get("days", ()) if day != self.work["plannedAt"]]
 
     @property
     def order(self) -> tuple[str, bool, str, str]:
@@ -72,7 +73,7 @@ class Group:
     name: str
     """The key of its error, or else its `kind`."""
     kind: str
-    """The reason why its work is open, DOUBTFUL or OTHER."""
+    """The reason why its work is open, DOUBTFUL, IN_REPAIR or OTHER."""
     cause: Cause | None
     rows: list[Row] = field(default_factory=list)
     is_open: bool = False
@@ -142,6 +143,8 @@ def _rows(listed: WorkList, chosen: Collection[str]) -> list[Row]:
         if left_out["reason"]["code"] in ("same", "done", "closed", "not-open"):
             # It is a selected run, and no piece of open work.
             origin = WorkOrigin(reason=OTHER, cause=None)
+        elif left_out["reason"]["code"] == IN_REPAIR:
+            origin = WorkOrigin(reason=IN_REPAIR, cause=None)
         rows.append(Row(left_out, origin, "", is_ticked=False))
     return rows
 

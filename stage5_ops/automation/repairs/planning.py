@@ -331,6 +331,7 @@ def work_document(item: Item) -> RepairWork:
         workId=item.work_id,
         leftOutByPause=item.never_ran and not (item.run or item.piece or CHOSEN in item.options),
         params=item.params,
+        days=list(item.days),
         plannedAt=item.planned_at or None,
         run=RunRef.parse(item.run).document() if item.run else None,
         number=item.number or None,

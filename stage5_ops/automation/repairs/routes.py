@@ -11,6 +11,7 @@ from stage5_ops.automation.open_work.routes import ClosedWork, WorkToClose
 from stage5_ops.automation.repairs import documents
 from stage5_ops.automation.repairs.closing import StoreClosing
 from stage5_ops.automation.repairs.operations import StoreRepairs
+from stage5_ops.history.runs.recent import Cause
 
 TAG = "jobs"
 IDS = {"repairId": (r"^[A-Za-z0-9_-]{1,64}$", "repair")}
@@ -69,23 +70,38 @@ class RepairPlan(ApiModel):
     not_done: list[LeftOutWork] = Field(default_factory=list)
 
 
+@fields_from(Cause)
+class RepairCause(ApiModel):
+    """How the first failed task of a run has failed. `result` is the line of its output that names the error."""
+
+
 @fields_from(documents.RepairItem)
 class RepairItem(ApiModel):
     """Work in a repair."""
 
     run: dict[str, str] | None
     reason: RepairReason | None
+    cause: RepairCause | None = None
+
+
+@fields_from(documents.Backfill)
+class RepairBackfill(ApiModel):
+    """What a backfill was asked for."""
 
 
 @fields_from(documents.RepairSummary)
 class RepairSummary(ApiModel):
-    """A repair and its progress."""
+    """A repair and its progress. `failedFollowers` counts the runs of followers that have failed during it."""
+
+    backfill: RepairBackfill | None
 
 
 class Repair(RepairSummary):
     """A repair with its work, in order."""
 
     items: list[RepairItem]
+    follower_failures: list[RepairItem] = Field(description="the first 100 of the `failedFollowers`")
+    rest: list[str] = Field(description="for a backfill that has ended: the ranges that failed or were not reached")
 
 
 class RepairList(ApiModel):

@@ -14,9 +14,10 @@ from common.text.phrases import decode_phrases, encode_phrases, with_phrases
 from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import flag_field, number_field, text_field
 from stage5_ops.automation.open_work.model import OpenWork
-from stage5_ops.automation.repairs.documents import ItemState, RepairReason
+from stage5_ops.automation.repairs.documents import Backfill, ItemState, RepairItem, RepairReason
 from stage5_ops.automation.repairs.keys import ALL, RUNNING
 from stage5_ops.base.runs import RunRef
+from stage5_ops.history.runs.recent import Cause
 
 UNFINISHED = ("waiting", "running")
 CHOSEN = "chosen"
@@ -41,6 +42,7 @@ class Item:
     as_new_run: bool
     project: str = ""
     params: dict[str, Any] = field(default_factory=dict)
+    days: Sequence[str] = ()
     planned_at: str = ""
     schedule: str = ""
     may_overlap: bool = False
@@ -70,6 +72,7 @@ class Item:
             as_new_run=False,
             project=work["project"],
             params=work["params"],
+            days=work["days"],
             planned_at=work["plannedAt"],
             schedule=work["schedule"],
             run=RunRef.of(run).member if run else "",
@@ -91,6 +94,12 @@ class Item:
         return cls(job_id, work_id, failed_at, int(revision), as_new_run == "1", options=options)
 
     @property
+    def range_end(self) -> str:
+        """In a backfill: its hour, day or month, as a range names it."""
+        piece = self.piece or {}
+        return str(piece.get("day" if piece.get("isDueTime") else "period", ""))
+
+    @property
     def order(self) -> tuple[str, int, str]:
         return self.planned_at, len(self.leaders), self.job_id
 
@@ -103,6 +112,8 @@ class Progress:
     reason: RepairReason | None = None
     run: str = ""
     number: int = 0
+    cause: Cause | None = None
+    """How that run has failed. A later retry does not change it."""
 
     def encode(self) -> str:
         phrases = encode_phrases([self.reason["text"]]) if self.reason else ""
@@ -114,6 +125,14 @@ class Progress:
         if phrases := values.pop("phrases", ""):
             values = with_phrases(values, decode_phrases(phrases))
         return cls(**values)
+
+
+@dataclass(frozen=True, slots=True)
+class FailedFollowers:
+    """How many runs of followers have failed during a repair, and the first of them."""
+
+    count: int = 0
+    listed: list[RepairItem] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +155,15 @@ class StoredRepair:
     """When the token that has started it was created, if that is a stored one."""
     finished_at = text_field("finishedAt")
     stopped_by = text_field("stoppedBy")
+    backfill_json = text_field("backfill")
+    failed_followers = number_field("failedFollowers")
+    follower_failures_json = text_field("followerFailures")
+    """These two are set when it ends."""
+
+    @property
+    def backfill(self) -> Backfill | None:
+        found: Backfill | None = json.loads(self.backfill_json or "null")
+        return found
 
     @property
     def counts(self) -> dict[ItemState, int]:
@@ -170,13 +198,28 @@ class Pace:
 _STATES: tuple[ItemState, ...] = get_args(ItemState)
 _SUMMARY_FIELDS = (
     *("count", "projects", "oneAtATime", "atOnce", "taken", "createdAt", "createdBy", "tokenCreatedAt"),
-    *("finishedAt", "stoppedBy", *(f"count:{state}" for state in _STATES)),
+    *("finishedAt", "stoppedBy", "backfill", "failedFollowers", *(f"count:{state}" for state in _STATES)),
 )
 
 
 def digest_of(items: Sequence[Item]) -> str:
     """Return a text that is equal for plans which run the same work in the same way."""
     return sha256(json.dumps(sorted(item.key for item in items)).encode()).hexdigest()
+
+
+def range_of(items: Sequence[Item]) -> str:
+    """Return the range from the first to the last of these items of a backfill."""
+    first = items[0].range_end
+    last = items[-1].range_end
+    return first if first == last else f"{first}..{last}"
+
+
+def _backfill_of(items: Sequence[Item]) -> Backfill | None:
+    first = items[0]
+    if not first.piece:
+        return None
+    again = any(AGAIN in item.options for item in items)
+    return Backfill(jobId=first.job_id, days=range_of(items), again=again, followers=NO_FOLLOWERS not in first.options)
 
 
 class RepairStore:
@@ -235,6 +278,7 @@ class RepairStore:
             StoredRepair.one_at_a_time.name: str(int(pace.one_at_a_time)),
             StoredRepair.at_once.name: str(pace.at_once),
             StoredRepair.token_created_at.name: token_created_at,
+            StoredRepair.backfill_json.name: json.dumps(_backfill_of(items)),
         }
         arguments = [repair_id, digest_of(items), json.dumps(fields)]
         stored_id = str(self._writes.call("put_repair", by, self._keys(repair_id), arguments))
@@ -272,8 +316,8 @@ class RepairStore:
         for positions in batches(range(repair.count), ITEMS_PER_SCRIPT):
             self._writes.call("stop_repair", by, [], [repair.repair_id, positions[0], positions[-1], skipped])
 
-    def end(self, repair_id: str) -> None:
-        self._writes.call("end_repair", "", self._keys(repair_id), [])
+    def end(self, repair_id: str, followers: FailedFollowers) -> None:
+        self._writes.call("end_repair", "", self._keys(repair_id), [followers.count, json.dumps(followers.listed)])
 
     def _keys(self, repair_id: str) -> list[str]:
         return [f"{self._space}repair:{repair_id}", self._space + RUNNING, self._space + ALL]

@@ -5,6 +5,7 @@
   const GAP = 8;
   const panel = document.getElementById("day-panel-template").content.firstElementChild.cloneNode(true);
   const [title, content] = panel.querySelectorAll("h2 a, [data-content]");
+  const selectButton = panel.querySelector("[data-select]");
   document.body.append(panel);
 
   // The address of the open cell. Its element may be replaced by an update.
@@ -59,6 +60,7 @@
       location.assign(cell.href);
       return;
     }
+    selectButton.hidden = !cell.closest("[data-period]");
     panel.hidden = false;
     place();
     panel.scrollTop = 0;
@@ -75,18 +77,25 @@
     else if (!panel.contains(event.target) || event.target.closest("[data-hide]")) close();
   });
 
-  // Tab stops only at some cells, and the arrow keys lead to the others.
+  // day-range.js selects days. The panel would cover them.
+  selectButton.addEventListener("click", () => openCell()?.dispatchEvent(new Event("select-day", { bubbles: true })));
+  document.addEventListener("days-selected", close);
+
+  // Tab stops only at some cells, and the arrow keys lead to the others. A cell's key is the last day that it covers.
   const neighbour = (cell, key) => {
-    const width = cell.closest("tr").querySelectorAll("td").length;
-    const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -width, ArrowDown: width }[key];
     const cells = allCells();
-    return step && cells[cells.indexOf(cell) + step];
+    const sideways = { ArrowLeft: -1, ArrowRight: 1 }[key];
+    if (sideways) return cells[cells.indexOf(cell) + sideways];
+    const rows = [...new Set(cells.map((each) => each.closest("tr")))];
+    const row = rows[rows.indexOf(cell.closest("tr")) + { ArrowUp: -1, ArrowDown: 1 }[key]];
+    const day = cell.parentElement.dataset.key;
+    return cells.find((each) => each.closest("tr") === row && each.parentElement.dataset.key >= day);
   };
 
   // The panel is at the end of the document, but for the keyboard it lies at its cell.
   const leavesPanel = ({ key, shiftKey, target }) => {
     if (key !== "Tab" || !panel.contains(target)) return false;
-    const stops = [...panel.querySelectorAll("a, button, [tabindex]")];
+    const stops = [...panel.querySelectorAll("a, button:not([hidden]), [tabindex]")];
     return shiftKey ? target === panel || target === stops[0] : target === stops.at(-1);
   };
 

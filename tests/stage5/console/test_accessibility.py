@@ -286,7 +286,7 @@ def test_a_day_is_opened_by_keyboard_and_stays_open_while_the_table_changes(
     page.open(f"/days/pay/{second}")
     check("main", "exit code 1")
     page.open("/days")
-    check("main", "Waits for the job above")
+    check("main", "Waits for an input")
     page.open("/")
     page.type(cell, Keys.ENTER)
     check(".day-panel", "exit code 1")

@@ -3,6 +3,7 @@
 import html
 import json
 import re
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -31,7 +32,7 @@ def ago(days: int) -> str:
 
 def fail_with(nights: Nights, task_id: str, output: str) -> None:
     assert task_id in nights.ready()
-    result = failure(Reason.EXIT_CODE, "exit code 3", exit_code=3)
+    result = replace(failure(Reason.EXIT_CODE, "exit code 3", exit_code=3), output=output)
     nights.backend.ends(nights.backend.run(task_id), result, output)
     nights.settle()
 

@@ -51,6 +51,8 @@ class DayWork(TypedDict):
     params: dict[str, Value]
     scheduleId: NotRequired[str]
     """The schedule that has asked for it, which may be that of the job that it follows, or may be gone."""
+    period: NotRequired[str]
+    """The hour, day, month or time that it works on."""
     plannedAt: str | None
     reason: DayReason | None
     """Why it is not done."""
@@ -59,6 +61,10 @@ class DayWork(TypedDict):
     closed: Closing | None
     choice: str | None
     """Its name in a repair's `choose`, if a repair can take it."""
+    inRepair: NotRequired[bool]
+    """True while it waits in a repair or a backfill, which will start it."""
+    outdated: NotRequired[bool]
+    """True if it was done with an input that was redone since, also while it waits to run again."""
     otherSuccesses: NotRequired[list[OtherSuccess]]
     """Only a person knows whether one of these has done this work."""
     waitsFor: NotRequired[str]
@@ -84,6 +90,12 @@ class Day(TypedDict):
     """Whether a repair can take some of its work."""
     waitsFor: NotRequired[str]
     """The job whose work its most urgent work waits for."""
+    inRepair: NotRequired[bool]
+    """True if some of its work waits in a repair or a backfill, and none needs a person or is running."""
+    outdated: NotRequired[bool]
+    """True if its most urgent work was done with an input that was redone since."""
+    hours: NotRequired[list[DayState]]
+    """If the job works on hours: the state of each hour of the day. One that waits in a repair is `running`."""
 
 
 class ScheduleDays(TypedDict):
@@ -105,6 +117,8 @@ class JobDays(TypedDict):
     """The job above it in the table that it follows."""
     inputs: NotRequired[list[str]]
     """All jobs that it follows, if there are several."""
+    period: NotRequired[Literal["hour", "date", "month"]]
+    """What one run works on, if the job can be backfilled."""
     depth: int
     """How many jobs it follows, directly or not."""
     olderNotDone: int

@@ -11,13 +11,21 @@ from common.features.schedules.stage5 import CalendarLookup
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import parse_time
 from common.text.timestamps import to_seconds
-from stage5_ops.automation.open_work.days.model import NOT_DONE, OTHER_WORK, DayReason, DayWork, ScheduleDays
+from stage5_ops.automation.open_work.days.model import NOT_DONE, OTHER_WORK, Day, DayReason, DayWork, ScheduleDays
 from stage5_ops.automation.open_work.days.series import Series, labels_of, series_of
-from stage5_ops.automation.open_work.days.work import Sees, cell_of, recorded_work, set_reason, urgency, without_record
-from stage5_ops.automation.open_work.owed.followers import follower_piece, given_by_leader, owes_each_day
+from stage5_ops.automation.open_work.days.work import (
+    Sees,
+    cell_of,
+    hour_states,
+    recorded_work,
+    set_reason,
+    urgency,
+    without_record,
+)
+from stage5_ops.automation.open_work.owed.followers import follower_piece, given_by_leader, owes_each_day, zone_of
 from stage5_ops.automation.open_work.owed.marks import Times
 from stage5_ops.automation.open_work.records import Record
-from stage5_ops.automation.open_work.rules.periods import DayCount, first_time_of
+from stage5_ops.automation.open_work.rules.periods import DayCount, first_time_of, hours_of
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.automation.open_work.rules.rule_store import StoredRule
 
@@ -102,13 +110,20 @@ class Row:
         dropped = without_record("dropped", count=0)
         return [*found, dropped] if found[0]["state"] in NOT_DONE else [dropped, *found]
 
+    def cell(self, day: str, pieces: Sequence[DayWork]) -> Day:
+        """Return the cell for some work of a day, of which the most urgent comes first."""
+        cell = cell_of(day, pieces)
+        if self.rule.period_type == "hour" and cell["count"]:
+            cell["hours"] = hour_states(hours_of(date.fromisoformat(day), zone_of(self.rule)), pieces)
+        return cell
+
     def schedule_rows(self, days: Sequence[str]) -> list[ScheduleDays]:
         """Return a row for each of several series, and one for other work if there is any. Faults come first."""
         if len(self.series) < 2:
             return []
         rows = []
         for key, params in {**labels_of(self.rule, self.series), OTHER_WORK: {}}.items():
-            cells = [cell_of(day, self.work_of_series(day, key)) for day in days]
+            cells = [self.cell(day, self.work_of_series(day, key)) for day in days]
             if key != OTHER_WORK:
                 rows.append(ScheduleDays(scheduleId=self.series[key].schedule_ids[0], params=params, days=cells))
             elif any(cell["count"] for cell in cells):
@@ -175,6 +190,7 @@ class Row:
             self._name_input(work, followed.piece.job_id, followed.piece.period.label or followed.piece.period.day)
         else:
             work = without_record("not-started" if start_has_failed else "waiting")
+        work["period"] = piece.period.label
         work["params"] = dict(piece.params) if self._sees(piece.planned_at) else {}
         self._add(Entry(piece, work, followed.owed_since))
 

@@ -115,6 +115,8 @@ def _not_done(row: JobDays) -> Iterator[str]:
 
 def _why_not_done(day: Day) -> str:
     reason = day["reason"] or ""
+    if day.get("inRepair"):
+        return "waiting in a repair or backfill"
     if "waitsFor" in day and reason in ("leader", "later"):
         return f"waiting for {day['waitsFor']}"
     why = _REASONS.get(reason, reason) if day["state"] in NOT_DONE else ""

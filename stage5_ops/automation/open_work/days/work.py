@@ -35,6 +35,8 @@ def recorded_work(record: Record, sees: Sees) -> DayWork:
     work = without_record(None)
     work["workId"] = record.piece.work_id
     work["plannedAt"] = record.piece.planned_at
+    work["period"] = record.piece.period.label
+    _add_marks(work, record)
     if status in ("done", "closed", "running"):
         work["state"] = "done-twice" if is_repeated else cast(DayState, status)
     else:
@@ -51,6 +53,13 @@ def recorded_work(record: Record, sees: Sees) -> DayWork:
     if is_seen and record.other_success and sees(record.other_success.fields["decidedAt"]):
         work["otherSuccesses"] = _other_successes(record, record.other_success)
     return work
+
+
+def _add_marks(work: DayWork, record: Record) -> None:
+    if record.waits_in_repair:
+        work["inRepair"] = True
+    if record.fields["state"] == "outdated" and record.status in ("outdated", "blocked"):
+        work["outdated"] = True
 
 
 def _reason_of(record: Record) -> DayReason:
@@ -77,23 +86,37 @@ def set_reason(work: DayWork, reason: DayReason) -> None:
     work["state"] = STATES.get(reason, "open")
 
 
-def urgency(work: DayWork) -> tuple[int, str, str]:
+def urgency(work: DayWork) -> tuple[int, bool, bool, str, str]:
     """Return a key that sorts the most urgent work first."""
-    return URGENCY[work["state"]], work["plannedAt"] or "", work["reason"] or ""
+    rank = URGENCY[work["state"]]
+    return rank, "inRepair" in work, "outdated" in work, work["plannedAt"] or "", work["reason"] or ""
+
+
+def hour_states(hours: Sequence[str], pieces: Sequence[DayWork]) -> list[DayState]:
+    """Return the state of each of these hours. Of several pieces for one hour, the first decides."""
+    states: dict[str, DayState] = {}
+    for work in pieces:
+        states.setdefault(work.get("period", ""), "running" if "inRepair" in work else work["state"])
+    return [states.get(hour, "no-record") for hour in hours]
 
 
 def cell_of(day: str, pieces: Sequence[DayWork]) -> Day:
     """Return the cell for some work, of which the most urgent comes first."""
+    unplanned = [work for work in pieces if "inRepair" not in work]
     cell = Day(
         day=day,
         state=pieces[0]["state"],
         reason=pieces[0]["reason"],
         count=sum(work["count"] for work in pieces),
         notDone=sum(work["state"] in NOT_DONE for work in pieces),
-        repairable=any(work["choice"] for work in pieces),
+        repairable=any(work["choice"] for work in unplanned),
     )
     if "waitsFor" in pieces[0]:
         cell["waitsFor"] = pieces[0]["waitsFor"]
+    if "outdated" in pieces[0]:
+        cell["outdated"] = True
+    if len(unplanned) < len(pieces) and not any(work["state"] in (*NOT_DONE, "running") for work in unplanned):
+        cell["inRepair"] = True
     return cell
 
 

@@ -71,6 +71,14 @@ def first_period_from(day: date, count: DayCount) -> str:
     return str(day) if count.type == "date" else moved(str(day - timedelta(days=1))[:7], 1)
 
 
+def hours_of(day: date, zone: str) -> list[str]:
+    """Return the hours that begin on a day in a time zone. When its clocks change, those are 23 or 25."""
+    count = DayCount(zone, 0, "hour")
+    first = first_period_from(day, count)
+    end = first_period_from(day + timedelta(days=1), count)
+    return [moved(first, number) for number in range(distance(first, end))]
+
+
 def start_in_utc(period: str) -> float:
     """Return the position of a period in the index of records, in seconds since 1970."""
     return start_of(period).timestamp()

@@ -56,7 +56,7 @@ class StoreBackfills(Operations):
             raise InvalidJob(phrase("backfills.at-once", "atOnce: give a number from 1 to {}", MOST_AT_ONCE))
         same = RepairStore(self._store).running_with(plan_id)
         if same and same.item(0).job_id == job_id:
-            return repair_document(same)
+            return repair_document(self._store, same)
         found = self._plan(job_id, days, again=again, followers=followers)
         if not found:
             return None
@@ -64,7 +64,7 @@ class StoreBackfills(Operations):
         if not items or plan["planId"] != plan_id:
             english = "nothing was started, because the plan for these days has changed; show it again"
             raise InvalidJob(phrase("backfills.changed", english))
-        return repair_document(start_items(self._store, items, Pace(at_once=at_once), by))
+        return repair_document(self._store, start_items(self._store, items, Pace(at_once=at_once), by))
 
     @reads(Role.OPERATOR, f"POST {SCHEDULE_PATH}/backfill/plan", project=From.NAME)
     def plan_backfill(self, schedule_id: str, first: str, last: str) -> BackfillPlan | None:

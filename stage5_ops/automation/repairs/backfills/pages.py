@@ -27,12 +27,16 @@ class _Form:
     last: str
     again: bool
     followers: bool
+    at_once: int
+    """With 0, the `overlap` of the schedule decides."""
 
     @classmethod
     def of(cls, fields: Mapping[str, str]) -> Self:
         first = fields.get("from", "").strip()[:40]
         last = fields.get("until", "").strip()[:40]
-        return cls(first, last or first, "again" in fields, fields.get("followers") != "no")
+        typed = fields.get("at-once", "")[:9]
+        at_once = min(int(typed), MOST_AT_ONCE) if typed.isdecimal() else 0
+        return cls(first, last or first, "again" in fields, fields.get("followers") != "no", at_once)
 
     @property
     def days(self) -> str:
@@ -68,12 +72,11 @@ def start_backfill(visit: PageRequest) -> Response:
     """Start the plan that the page has shown. If it has changed, show the new one."""
     job_id = _job_id(visit)
     form = _Form.of(request.form)
-    listing = f"/jobs/{job_id}/backfill?{urlencode(form.fields)}"
+    listing = f"/jobs/{job_id}/backfill?{urlencode(form.fields | {'at-once': str(form.at_once)})}"
     plan_id = request.form.get("plan", "")[:100]
-    at_once = min(max(request.form.get("at-once", 0, type=int), 0), MOST_AT_ONCE)
     try:
         repair = _backfills(visit).backfill_job(
-            job_id, form.days, plan_id, visit.by, form.again, form.followers, at_once
+            job_id, form.days, plan_id, visit.by, form.again, form.followers, form.at_once
         )
     except Unanswered:
         return visit.then(listing, FlashMessage("backfills.unanswered", "note"))

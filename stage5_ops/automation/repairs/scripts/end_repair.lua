@@ -3,11 +3,13 @@
 local Time = require 'lib.time'
 
 local repair, running, all = unpack(KEYS, 8, 10)
+local failed_followers, follower_failures = ARGV[3], ARGV[4] -- Their count, and a list as JSON.
 
 local KEPT = 50
 
 local digest = hmget(repair, 'digest')
 if digest and redis.call('HSETNX', repair, 'finishedAt', Time.stamp) == 1 then
+  redis.call('HSET', repair, 'failedFollowers', failed_followers, 'followerFailures', follower_failures)
   redis.call('HDEL', running, digest)
 end
 for _, id in ipairs(redis.call('ZRANGE', all, 0, -KEPT - 1)) do

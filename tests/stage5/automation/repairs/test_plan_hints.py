@@ -43,7 +43,7 @@ def test_a_folded_group_names_its_days(nights: Nights, browser: Browser) -> None
 def test_a_group_without_dates_names_its_planned_times(nights: Nights, browser: Browser) -> None:
     nights.nightly("snapshot", repair="all")
     miss(nights, "snapshot", MONDAY, WEDNESDAY)
-    assert f"Missed 3 planned for {MONDAY} 02:00" in PlanForm.at(browser).text
+    assert f"Missed 3 {MONDAY}, " in PlanForm.at(browser).text
 
 
 def test_the_closing_page_also_names_the_payout_by_hand(nights: Nights, browser: Browser) -> None:

@@ -9,6 +9,7 @@ from flask import Response, request
 from common.domain.errors import DtsError, InvalidJob
 from common.features.operations.declarations import role_of
 from stage4_api.api.problems import BAD_REQUEST, NOT_FOUND, Problem
+from stage5_ops.automation.open_work.days.console.cells import hour_bars, look_of, looks_among, spans_of
 from stage5_ops.automation.open_work.days.console.run_ends import read_ends
 from stage5_ops.automation.open_work.days.model import DayTable
 from stage5_ops.automation.open_work.days.operations import StoreDays
@@ -76,7 +77,15 @@ def _days(visit: PageRequest) -> StoreDays:
     return StoreDays.on(visit.context.service)
 
 
-TEMPLATE_GLOBALS = {"day_after": day_after, "repair_address": repair_address, "first_rows_of_days": first_rows}
+TEMPLATE_GLOBALS = {
+    "day_after": day_after,
+    "first_rows_of_days": first_rows,
+    "hour_bars": hour_bars,
+    "look_of": look_of,
+    "looks_among": looks_among,
+    "repair_address": repair_address,
+    "spans_of": spans_of,
+}
 PAGES = [
     PageRoute("GET", "/days", role_of(StoreDays.day_table), show_table),
     PageRoute("GET", "/days/<job_id>/<day>", role_of(StoreDays.day_work), show_day),
