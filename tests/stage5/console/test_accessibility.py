@@ -301,6 +301,8 @@ def test_a_day_is_opened_by_keyboard_and_stays_open_while_the_table_changes(
     page.press(Keys.ARROW_DOWN)
     page.press(Keys.ENTER)
     page.shows(".day-panel h2", f"mail {second}")
+    page.type(".day-panel [data-select]", Keys.ENTER)
+    check(".day-range", f"mail {second}")
 
 
 def _violations(chrome: Chrome, where: str, options: dict[str, object]) -> list[str]:

@@ -177,7 +177,8 @@ class Row:
     def _add_unstarted(self, followed: Entry) -> None:
         """Add the work that waits for some work of its leader, or is about to start after it."""
         start_has_failed = self._view.due_starts.get((self.rule.job_id, followed.success))
-        waits = followed.work["state"] in NOT_DONE and self.rule.created_at <= followed.owed_since
+        needs_person = followed.work["state"] in NOT_DONE and "inRepair" not in followed.work
+        waits = needs_person and self.rule.created_at <= followed.owed_since
         piece = follower_piece(self.rule, followed.piece) if waits or start_has_failed is not None else None
         if not (piece and piece.period.day):
             return
@@ -245,7 +246,7 @@ class Row:
 
     def _why_not_followed(self, day: date, key: str) -> DayReason:
         followed = self._leader.work_of_series(str(day), key)[0] if self._leader else without_record(None)
-        if followed["state"] == "running":
+        if followed["state"] == "running" or "inRepair" in followed:
             return "later"
         return followed["reason"] if followed["state"] == "not-due" and followed["reason"] else "not-recorded"
 

@@ -205,9 +205,18 @@ def test_a_backfill_leaves_out_a_day_that_ran_by_hand(nights: Nights, browser: B
     nights.finish(nights.run("pay", day=TUESDAY))
     page = browser.followed(browser.post(path, **hidden(outdated))).text
     assert ("Missing runs: 2" in page, "done by pay#1" in page) == (True, True)
-    assert "Repair under way" in browser.followed_to_end(browser.post(path, **hidden(page))).text
+    assert "Backfill under way" in browser.followed_to_end(browser.post(path, **hidden(page))).text
     Repairer(nights.store).step()
     assert nights.ready() == ["pay.20260601T020000Z"]
+
+
+def test_the_first_page_of_a_backfill_asks_how_many_runs_go_at_once(nights: Nights, browser: Browser) -> None:
+    assert 'type="number" name="at-once" value=""' in browser.get("/jobs/pay/backfill").text
+    plan = browser.get(f"/jobs/pay/backfill?from={MONDAY}&until={WEDNESDAY}&at-once=2").text
+    assert 'type="number" name="at-once" value="2"' in plan
+    browser.post("/jobs/pay/backfill", **hidden(plan))
+    Repairer(nights.store).step()
+    assert len(nights.ready()) == 2
 
 
 def test_a_backfill_counts_a_day_of_which_only_one_step_is_done(nights: Nights, browser: Browser) -> None:

@@ -38,6 +38,18 @@ def test_a_started_backfill_is_not_started_twice_and_can_be_stopped(dts: Dts, cl
     assert client.backfill_job("pay", "2025-12")["repair"]["counts"]["waiting"] == 31
 
 
+def test_days_that_wait_in_a_backfill_are_not_called_missed(dts: Dts, client: Client) -> None:
+    put_job(client, {"task": TASK})
+    repair = client.backfill_job("pay", "2025-12-01..2025-12-02")["repair"]
+
+    waiting = dts("status").stderr
+    client.stop_repair(repair["repairId"])
+
+    assert "2025-12-01 (waits in a repair or backfill)" in waiting
+    assert "missed" not in waiting
+    assert "2025-12-01 (missed)" in dts("status").stderr
+
+
 def test_the_plan_says_clearly_that_it_repeats_a_payment(dts: Dts, client: Client, agent: FakeAgent) -> None:
     put_job(client, {"task": TASK}, once=["day"])
     client.run_job("pay", {"day": "2025-12-02"})

@@ -62,6 +62,20 @@ def test_it_runs_what_has_failed_or_never_ran_and_nothing_else(lab: Lab) -> None
     assert (periods(plan(lab, WEEK)), lab.open()) == ([], {})
 
 
+def test_the_rest_of_a_backfill_leaves_out_the_days_that_it_has_done(lab: Lab) -> None:
+    lab.put(PAY)
+    fill(lab, THREE_DAYS)
+    repair_id = start(lab, THREE_DAYS, at_once=3, again=True)
+    for task_id in lab.system.let_services_work():
+        lab.end(task_id, is_broken=lab.system.command(task_id)["day"] != "2027-02-02")
+    lab.work()
+
+    repair = StoreRepairs.on(lab.system.cluster.service).repair(repair_id)
+
+    assert repair
+    assert repair["rest"] == ["2027-02-01", "2027-02-03"]
+
+
 def test_each_region_gets_its_days(lab: Lab) -> None:
     lab.put(PAY)
     lab.schedule("us", US)
