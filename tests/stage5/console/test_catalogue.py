@@ -16,7 +16,7 @@ LITERAL = re.compile(r"""["']([a-z-]+(?:\.[A-Za-z_-]+)+)["']""")
 MADE = (
     *("chat.", "device.sso", "device.second"),
     "step-count.",
-    *("repairs.state.", "repairs.item."),
+    *("repairs.state.", "repairs.item.", "backfills.state."),
     *("days.state.", "days.reason.", "days.why.", "work.rule-", "work.because-", "work.change-"),
     *("work.superseded", "work.cancelled", "work.missed", "work.not-started", "work.outdated", "work.unknown"),
     "work.schedule-",

@@ -3,13 +3,11 @@
 import html
 import json
 import re
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from selenium.webdriver import Chrome
 
-from common.domain.result import Reason, failure
 from common.features.schedules.schedule import Schedule
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, Nights
@@ -30,13 +28,6 @@ def ago(days: int) -> str:
     return str(datetime.now(UTC).date() - timedelta(days))
 
 
-def fail_with(nights: Nights, task_id: str, output: str) -> None:
-    assert task_id in nights.ready()
-    result = replace(failure(Reason.EXIT_CODE, "exit code 3", exit_code=3), output=output)
-    nights.backend.ends(nights.backend.run(task_id), result, output)
-    nights.settle()
-
-
 def shown_output(page: str) -> list[str]:
     return [html.unescape(text) for text in re.findall(r'<pre class="output"[^>]*>(.*?)</pre>', page, re.DOTALL)]
 
@@ -48,7 +39,7 @@ def test_a_cell_has_the_error_the_last_lines_and_the_links_for_exactly_its_work(
     lines = [f"paid {number}" for number in range(20)]
     for region in ("eu", "us"):
         nights.service.put_schedule(region, Schedule.of(NIGHTLY | {"job": "pay", "params": {"region": region}}), ANN)
-        fail_with(nights, nights.fire(region, ago(2)), "\n".join([*lines, f"\x1b[31m<b>{region}</b> refused\x1b[0m\n"]))
+        nights.fail_with(nights.fire(region, ago(2)), "\n".join([*lines, f"\x1b[31m<b>{region}</b> refused\x1b[0m\n"]))
     (choice,) = [f"pay/{work['workId']}" for work in nights.open() if work["params"]["region"] == "us"]
 
     table = browser.get("/days").text
@@ -74,7 +65,7 @@ def test_a_cell_with_much_work_has_one_link_that_repairs_all_of_it(nights: Night
 
 def test_the_cell_of_a_workflow_shows_the_step_that_has_failed(nights: Nights, browser: Browser) -> None:
     nights.nightly("night", params=DAY, workflow={"tasks": {"load": {"content": "./load"}}})
-    fail_with(nights, f"{nights.fire('night', ago(2))}.load", "loading\nno space left\n")
+    nights.fail_with(f"{nights.fire('night', ago(2))}.load", "loading\nno space left\n")
 
     page = browser.get(f"/days/night/{ago(2)}").text
 
@@ -99,7 +90,7 @@ def test_a_phone_shows_old_faults_at_once_and_keeps_the_dates_in_sight(
     for number in range(30):
         nights.nightly(f"job-{number:02}", params=DAY)
     nights.fail("job-28", ago(30))
-    fail_with(nights, nights.fire("job-29", ago(12)), "paying\nthe bank is closed\n")
+    nights.fail_with(nights.fire("job-29", ago(12)), "paying\nthe bank is closed\n")
     cell = f"[href='/days/job-29/{ago(12)}']"
     page = Page(chrome, make_api())
     page.resize(390, 844)

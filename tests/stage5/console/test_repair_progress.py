@@ -9,7 +9,6 @@ from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, SAME_DAY, TUESDAY, Nights
 from tests.stage5.console.conftest import ConsoleBackend, MakeApi
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_days import fail_with
 
 pytestmark = pytest.mark.long
 
@@ -55,8 +54,8 @@ def test_a_repair_shows_the_errors_of_its_runs_and_followers(nights: Nights, chr
     page.open(f"/repairs/{repair_id}")
 
     nights.finish(monday)
-    fail_with(nights, tuesday, "the bank is closed\n")
-    fail_with(nights, nights.follow(), "the mail server is down\n")
+    nights.fail_with(tuesday, "the bank is closed\n")
+    nights.fail_with(nights.follow(), "the mail server is down\n")
     page.shows("#failed-followers", "the mail server is down")
     Repairer(nights.store).step()
     page.shows("h1", "Repair ended")

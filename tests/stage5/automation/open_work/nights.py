@@ -1,12 +1,14 @@
 """Jobs whose schedules fire only when a test says so."""
 
 import json
+from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
 from common.domain.errors import AlreadyDone
+from common.domain.result import Reason, failure
 from common.features.schedules.admission import scheduled_run
 from common.features.schedules.decision import Decision, MissedRange
 from common.features.schedules.runs import PendingRun
@@ -79,6 +81,13 @@ class Nights(Flows):
         run_id = self.fire(name, day)
         self.finish(run_id, ok=False)
         return run_id
+
+    def fail_with(self, task_id: str, output: str) -> None:
+        """Let a task that is ready print this, and exit with the code 3."""
+        assert task_id in self.ready()
+        result = replace(failure(Reason.EXIT_CODE, "exit code 3", exit_code=3), output=output)
+        self.backend.ends(self.backend.run(task_id), result, output)
+        self.settle()
 
     def leave_out(self, name: str, day: str) -> None:
         """Pause a job, and let its time of this day pass."""
