@@ -45,24 +45,27 @@ def run_links(visit: PageRequest, run: Run) -> RunLinks | None:
     return None
 
 
-def leader_with_missing_runs(visit: PageRequest, follower_id: str) -> str:
-    """Return a job with missing runs that this one follows for each day, or ''. A page reads those jobs once."""
+def leaders_with_missing_runs(visit: PageRequest, follower_id: str) -> list[str]:
+    """Return the jobs with missing runs that this one follows for each day. A page reads those jobs once."""
     if "leaders_with_missing_runs" not in g:
         g.leaders_with_missing_runs = {}
         with suppress(DtsError):
             g.leaders_with_missing_runs = _leaders_by_follower(visit) if missing_runs(visit) else {}
-    return str(g.leaders_with_missing_runs.get(follower_id, ""))
+    return sorted(g.leaders_with_missing_runs.get(follower_id, ()))
 
 
-def _leaders_by_follower(visit: PageRequest) -> dict[str, str]:
+def _leaders_by_follower(visit: PageRequest) -> dict[str, set[str]]:
     jobs = StoreOpenWork.on(visit.context.service).open_work("", MOST_LISTED, 1, all_reasons=True)["jobs"]
-    leaders = {follower: job["jobId"] for job in jobs for follower in job["work"][0]["followers"]}
-    for direct, leader in list(leaders.items())[:MOST_CHAINS]:
+    leaders: dict[str, set[str]] = {}
+    for job in jobs:
+        for follower_id in job["work"][0]["followers"]:
+            leaders.setdefault(follower_id, set()).add(job["jobId"])
+    for direct in list(leaders)[:MOST_CHAINS]:
         waiting = {direct}
         for follower in followers_of(visit, direct):
             if follower["after"] in waiting and follower["when"] != "failure":
                 waiting.add(follower["jobId"])
-                leaders.setdefault(follower["jobId"], leader)
+                leaders.setdefault(follower["jobId"], set()).update(leaders[direct])
     return leaders
 
 
@@ -75,7 +78,7 @@ TEMPLATE_GLOBALS = {
     "leader_titles": leader_titles,
     "leaders_in": leaders_in,
     "followers_of": followers_of,
-    "leader_with_missing_runs": leader_with_missing_runs,
+    "leaders_with_missing_runs": leaders_with_missing_runs,
     "missed_starts": missed_starts,
     "run_links": run_links,
 }

@@ -15,7 +15,13 @@ from stage4_api.api.requests import IN_DIGITS, ParamsAsked
 from stage4_api.api.routes import ApiModel
 from stage4_api.api.schedule_models import EffectiveValues
 from stage4_api.api.workflow_models import EachAgent, ManualWait
-from stage5_ops.automation.jobs.documents import BriefJobDocument, JobBase, JobDocument, RevisionDocument
+from stage5_ops.automation.jobs.documents import (
+    BriefJobDocument,
+    JobBase,
+    JobDocument,
+    JobScheduleDocument,
+    RevisionDocument,
+)
 from stage5_ops.automation.jobs.model import JobId
 from stage5_ops.base.runs import BriefRunDocument, RunDocument
 
@@ -35,7 +41,7 @@ class JobListing(BaseModel):
     model_config = _QUERY
 
     search: str = Field("", max_length=200, description="with these words in id, title or description, in any case")
-    failing: Literal["true", "false"] = Field("false", description="only those whose last run failed or is stuck")
+    failing: Literal["true", "false"] = Field("false", description="only those that are failing or stuck")
     limit: Annotated[int, IN_DIGITS] = Field(100, ge=1, le=1000, description="the most jobs to return")
     cursor: str = Field("", max_length=100, description="nextCursor of the previous page")
     containing: str = Field("", max_length=200, description="with this text in their definition; not for runners")
@@ -138,11 +144,20 @@ class JobRevisions(ApiModel):
     revisions: list[ListedJobRevision]
 
 
+@fields_from(JobScheduleDocument)
+class JobScheduleShown(ApiModel):
+    """One of the schedules of a job. `paused` is its own pause. While the job is paused, `next` is null."""
+
+
 @fields_from(JobBase, without=["commit"])
 class JobFields(JobRevision):
-    """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule."""
+    """What all answers show of a job. `next`, `paused` and `trouble` are about its own schedule.
+
+    If a separate schedule starts it, `schedules` has all of them, and `nextRun` the earliest of their next times.
+    """
 
     job_id: JobId
+    schedules: list[JobScheduleShown] | None = None
     project: str = "default"
 
 
@@ -177,7 +192,7 @@ class JobShown(JobFields):
 
 
 class JobPage(ApiModel):
-    """Jobs, sorted by id. `total` is how many match the search, and `failing` how many of those failed last."""
+    """Jobs, sorted by id. `total` is how many match the search, and `failing` how many of those are failing."""
 
     jobs: list[JobSummary]
     next_cursor: str | None

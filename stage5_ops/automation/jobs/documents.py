@@ -18,6 +18,30 @@ class Timetable(TypedDict):
     trouble: str | None
 
 
+class TimingFields(TypedDict):
+    """The fields of a schedule that say when it runs. Those that it does not use are null."""
+
+    cron: str | list[str] | None
+    every: float | str | None
+    timezone: str | None
+    calendar: str | None
+    workday: int | None
+
+
+class JobScheduleDocument(TimingFields, Timetable):
+    """One of the schedules of a job. `paused` is its own pause. While the job is paused, `next` is null."""
+
+    scheduleId: str
+    params: dict[str, Any]
+
+
+class SeveralSchedules(TypedDict):
+    """The fields that a job has only if a separate schedule starts it."""
+
+    schedules: list[JobScheduleDocument]
+    nextRun: dict[str, str] | None
+
+
 class RevisionDocument(TypedDict):
     """Who wrote a revision, and when."""
 
@@ -43,6 +67,10 @@ class JobBase(Origin, Timetable, InProject):
     """Left out if it is empty."""
     kind: Kind
     description: str
+    schedules: NotRequired[Annotated[list[JobScheduleDocument] | None, ApiField(default=None)]]
+    """All that start it, its own first. Left out unless it has a separate schedule; null for runners."""
+    nextRun: NotRequired[Annotated[dict[str, str] | None, ApiField(default=None)]]
+    """The earliest `next` of `schedules`. Left out if that field is."""
 
 
 class BriefJobDocument(JobBase):

@@ -55,6 +55,8 @@ RESPONSE_FIELDS = frozenset(
         "updatedAt",
         "updatedBy",
         "next",
+        "nextRun",
+        "schedules",
         "paused",
         "trouble",
         "runs",

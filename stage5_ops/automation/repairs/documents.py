@@ -113,6 +113,8 @@ class RepairSummary(TypedDict):
 
     repairId: str
     state: RepairState
+    jobs: list[str]
+    """The jobs whose work it does. Empty if an earlier release has started it."""
     oneAtATime: bool
     createdAt: str
     createdBy: str

@@ -144,6 +144,8 @@ class StoredRepair:
 
     count = number_field("count")
     projects_text = text_field("projects")
+    jobs_text = text_field("jobs")
+    """The ids of its jobs, in the order of their first items."""
     one_at_a_time = flag_field("oneAtATime")
     at_once = number_field("atOnce")
     """How many runs of one job it has in progress. With 0, the `overlap` of their schedule decides."""
@@ -198,7 +200,7 @@ class Pace:
 _STATES: tuple[ItemState, ...] = get_args(ItemState)
 _SUMMARY_FIELDS = (
     *("count", "projects", "oneAtATime", "atOnce", "taken", "createdAt", "createdBy", "tokenCreatedAt"),
-    *("finishedAt", "stoppedBy", "backfill", "failedFollowers", *(f"count:{state}" for state in _STATES)),
+    *("jobs", "finishedAt", "stoppedBy", "backfill", "failedFollowers", *(f"count:{state}" for state in _STATES)),
 )
 
 
@@ -275,6 +277,7 @@ class RepairStore:
         fields = {
             StoredRepair.count.name: str(len(items)),
             StoredRepair.projects_text.name: " ".join(sorted({item.project for item in items})),
+            StoredRepair.jobs_text.name: " ".join(dict.fromkeys(item.job_id for item in items)),
             StoredRepair.one_at_a_time.name: str(int(pace.one_at_a_time)),
             StoredRepair.at_once.name: str(pace.at_once),
             StoredRepair.token_created_at.name: token_created_at,

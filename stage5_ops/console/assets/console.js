@@ -97,20 +97,32 @@ const say = (how) => {
   pulse.textContent = pulse.dataset[how];
 };
 
+// Until the answer to a form arrives, the old page is still open. If the live update changed its address or reloaded it,
+// the browser would drop that answer.
+const submissions = [];
+const awaitsAnswer = () => submissions.some((event) => !event.defaultPrevented);
+const reloadPage = () => {
+  if (!awaitsAnswer()) location.reload();
+};
+addEventListener("submit", (event) => submissions.push(event), { capture: true });
+addEventListener("pageshow", ({ persisted }) => {
+  if (persisted) submissions.length = 0;
+});
+
 // A workflow's page must not move on from a step whose output somebody reads. Returns whether it has changed its address
 // to that of the step.
 const stayAtStep = (page, address) => {
   const step = output?.log.isConnected && output.view.isReading() && output.log.dataset.page;
   const next = page.getElementById("log")?.dataset.page;
   if (!step || !next || next === step || address === new URL(step, location).href) return false;
-  if (address === location.href) history.replaceState(null, "", step);
+  if (address === location.href && !awaitsAnswer()) history.replaceState(null, "", step);
   return true;
 };
 
 const show = (page) => {
   const [main, shown] = [page, document].map((one) => one.getElementById("main"));
   // The error page is replaced by the page that was wanted.
-  if (shown.dataset.fresh === "again") location.reload();
+  if (shown.dataset.fresh === "again") reloadPage();
   localize(page);
   morph(shown, main);
   morph(document.getElementById("alarms"), page.getElementById("alarms"));
@@ -152,7 +164,7 @@ const listen = async (closing) => {
   const headers = { "X-Live": "1", "X-Live-Since": document.getElementById("main").dataset.at };
   const address = location.href;
   const answer = await fetch(address, { headers, cache: "no-store", signal: closing.signal });
-  if (answer.status === 401 || answer.status === 404) location.reload();
+  if (answer.status === 401 || answer.status === 404) reloadPage();
   if (answer.status === 503) showOutage(new DOMParser().parseFromString(await answer.text(), "text/html"));
   if (!answer.ok) throw new Error(answer.status);
   const pieces = answer.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -188,7 +200,7 @@ const keepFresh = async () => {
     await listen(closing);
   } catch (error) {
     if (!document.hidden) {
-      noteFailure(closing.signal.aborted);
+      noteFailure(closing.signal.aborted || awaitsAnswer());
       rest = SLOW;
     }
   }

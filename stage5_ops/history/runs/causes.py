@@ -2,10 +2,10 @@
 
 import hashlib
 import re
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable
 
 from common.domain.result import Reason
-from stage5_ops.history.runs.recent import Cause, Failure
+from stage5_ops.history.runs.recent import Cause
 
 _VARYING = re.compile(
     r"""
@@ -18,14 +18,6 @@ _VARYING = re.compile(
 )
 """What differs between the errors of one cause. Other numbers tell causes apart, like 404 and 503, or db1 and db2."""
 _OF_THE_MACHINE = (Reason.AGENT_ERROR, Reason.AGENT_STOPPED, Reason.AGENT_LOST, Reason.FENCED)
-
-
-def by_cause(failures: Sequence[Failure]) -> list[list[Failure]]:
-    """Group failures, keeping their order. Jobs that have recovered don't share a group with those that still fail."""
-    groups: dict[str, list[Failure]] = {}
-    for failure in failures:
-        groups.setdefault(cause_key(failure), []).append(failure)
-    return list(groups.values())
 
 
 def cause_key(failure: Cause) -> str:

@@ -1,7 +1,7 @@
 """RunReader: reads runs by their job or by reference, from Redis and the archive."""
 
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -93,27 +93,6 @@ class RunReader:
     def last_ended(self, job_ids: Sequence[str]) -> list[Run]:
         """Return the newest ended run of each job that has one."""
         return [run for page in self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).values() for run in page.runs]
-
-    def failing(
-        self,
-        job_ids: Sequence[str],
-        stuck: Collection[str],
-        settled: Callable[[Mapping[str, str]], Collection[str]] = lambda _: (),
-    ) -> list[str]:
-        """Return those jobs whose newest ended run failed, whose newest is stuck, or whose schedule started none.
-
-        `stuck` has the jobs that a problem holds up. A failure inside the failed run of another of these jobs counts
-        only for that outer job. `settled` gets the ends of the failed runs by id, and returns those that don't count.
-        """
-        pages = self._of_jobs(self.suspects(job_ids), RunQuery("ended", RUNS_SHOWN)).items()
-        job_of = {run.ref: job for job, page in pages for run in page.runs if run.status is Status.FAILED}
-        left_out = settled({run.ref.id: run.finished_at for _, page in pages for run in page.runs if run.ref in job_of})
-        failed = {job_of[ref] for ref in self._outermost(job_of) if ref.id not in left_out}
-        failed.update(job for job, page in pages if page.trouble or page.still_missed)
-        if held_up := list(set(job_ids).intersection(stuck)):
-            newest = zip(held_up, self.newest(held_up, whole=False), strict=True)
-            failed.update(job for job, runs in newest if runs and not runs[0].finished_at)
-        return [job for job in job_ids if job in failed]
 
     def missed(self, job_ids: Sequence[str]) -> dict[str, str]:
         """Return the time that each job's schedule has missed since its last result, if any."""
@@ -216,16 +195,6 @@ class RunReader:
         workflow_id = run.workflow_id if isinstance(run, StoredTask) else ""
         outer = self.jobs_of(RunRef("workflow", workflow_id)) if workflow_id else []
         return [run.job_id, *outer] if run.job_id else outer
-
-    def _outermost(self, refs: Collection[RunRef]) -> list[RunRef]:
-        """Leave out each run that is a step of another of these runs, or the child run of such a step."""
-        workflow_ids = [ref.id for ref in refs if ref.kind == "workflow"]
-        step_ids = {ref: ref.id for ref in refs if ref.kind == "task"}
-        with suppress(ArchiveUnavailable):
-            workflows = self._store.workflows(workflow_ids) if len(workflow_ids) > 1 else []
-            step_ids |= {RunRef("workflow", run.workflow_id): run.parent for run in workflows if run and run.parent}
-        prefixes = tuple(task_id_of(workflow_id, "") for workflow_id in workflow_ids)
-        return [ref for ref in refs if not step_ids.get(ref, "").startswith(prefixes)]
 
     def suspects(self, job_ids: Sequence[str]) -> list[str]:
         """Leave out jobs that have no run, or whose newest succeeded, unless their schedule has a problem."""

@@ -26,7 +26,6 @@ from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.base.step_names import step_title
 from stage5_ops.base.store.runs import read_runs
 from stage5_ops.base.store.tasks import StoredTask
-from stage5_ops.base.work import Work
 from stage5_ops.history.archive.reading.source import ArchiveUnavailable
 from stage5_ops.history.runs.reader import RunReader
 from stage5_ops.history.runs.store import read_json
@@ -171,7 +170,10 @@ def by_owner(tasks: Sequence[RecentTask]) -> dict[Owner, list[RecentTask]]:
 
 
 def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTask]]) -> set[Owner]:
-    """Return the jobs and schedules whose newest result is a success that came after their failures."""
+    """Return the jobs and schedules whose newest result is a success that came after their failures.
+
+    That success may have done other work, so the start page also asks whether they are still failing.
+    """
     runs = RunReader(store).last_ended([owner.id for owner in failed if owner.kind == "job"])
     results: dict[Owner, Run | RunState] = {Owner(run.job_id, "job"): run for run in runs}
     owners = [owner for owner in failed if owner.kind == "schedule"]
@@ -189,22 +191,7 @@ def recovered_owners(store: TaskStore, failed: Mapping[Owner, Sequence[RecentTas
         last = results.get(task.owner)
         return bool(last and last.status is Status.SUCCESS and to_ms_or_zero(last.finished_at) >= task.at_ms)
 
-    recovered = {owner for owner, group in failed.items() if has_recovered(group[0])}
-    jobs = [owner for owner in recovered if owner.kind == "job"]
-    newest = RunReader(store).newest([owner.id for owner in jobs], whole=True)
-    return recovered - {owner for owner, runs in zip(jobs, newest, strict=True) if _schedule_still_fails(runs)}
-
-
-def _schedule_still_fails(runs: Sequence[Run]) -> bool:
-    """Return whether only other work, like a dry run, has succeeded since a scheduled failure. Newest runs first."""
-    done = []
-    for run in runs:
-        work = Work.without_dates(run.params)
-        if run.status is Status.SUCCESS:
-            done.append(work)
-        if run.started_by.startswith("schedule:") and run.status in (Status.SUCCESS, Status.FAILED):
-            return work not in done
-    return False
+    return {owner for owner, group in failed.items() if has_recovered(group[0])}
 
 
 def failures(

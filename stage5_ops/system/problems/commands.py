@@ -258,8 +258,13 @@ def _note_failing(failing: Sequence[Mapping[str, str]], owed: Mapping[str, str],
     from dts_tools.cli.views.times import ago
 
     for job in failing[:MOST_FAILING]:
-        command = shlex.join(["dts", "logs", job["run"]])
-        text = f"The {job['kind']} {job['name']} is failing, last {ago(job['finishedAt'], now)}: {command}"
+        if job.get("missed"):
+            cause = "it missed its time"
+            command = shlex.join(["dts", "schedule", "get", job["name"]])
+        else:
+            cause = "last"
+            command = shlex.join(["dts", "logs", job["run"]])
+        text = f"The {job['kind']} {job['name']} is failing, {cause} {ago(job['finishedAt'], now)}: {command}"
         if job["name"] in owed:
             text += f"   # open work: {owed[job['name']]}"
         print_note(Cell(text, "yellow"))

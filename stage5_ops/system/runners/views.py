@@ -68,7 +68,7 @@ _WORKFLOW_TASK = (
 )  # fmt: skip
 _JOB = frozenset({
     "jobId", "kind", "description", "params", "hasParams", "revision", "createdAt", "updatedAt", "next", "paused",
-    "runs", "timezone", "allowedAgents", "project", "title",
+    "runs", "timezone", "allowedAgents", "project", "title", "nextRun",
 })  # fmt: skip
 _OWN_WAITS = (
     "next-attempt",

@@ -12,7 +12,7 @@ from dts_tools.cli.views.effective import timeouts_text, zone_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration
 from dts_tools.output.console import Cell, print_table
-from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, Timetable, zone_of
+from stage5_ops.automation.jobs.documents import BriefJobDocument, JobDocument, JobScheduleDocument, zone_of
 from stage5_ops.automation.pause_records.terminal import state_text
 from stage5_ops.automation.pause_records.texts import hides_time
 from stage5_ops.base.runs import Run
@@ -63,6 +63,7 @@ def job_details(job: JobDocument, now: float, commit: str = "") -> Iterator[tupl
         "zone": zone and Cell(zone_text(zone), plain=zone),
         "timeLimit": timeouts_text(timeouts_of(job)),
         "next": _next_with_local_time(job, now),
+        "schedules": "; ".join(_schedule_text(schedule, now) for schedule in job.get("schedules") or ()),
         "pauses": _pauses(job),
         "lastSkip": "{at}, after {after}: {reason}".format_map(job["lastSkip"]) if "lastSkip" in job else None,
         "stuck": job.get("stuck") and Cell(job["stuck"], "bold red"),
@@ -146,20 +147,36 @@ def _pauses(job: Mapping[str, Any]) -> str:
     return "; ".join(f"{state_text(pause)} (pause {pause['pauseId']})" for pause in job.get("pauses", ()))
 
 
+def _schedule_text(schedule: JobScheduleDocument, now: float) -> str:
+    states = ["paused"] if schedule["paused"] else []
+    if schedule["next"]:
+        states.append(f"next {ago(schedule['next']['utc'], now)}")
+    return f"{schedule['scheduleId']} ({', '.join(states) or 'no next run'})"
+
+
+def _next_run(job: Mapping[str, Any]) -> dict[str, str] | None:
+    following: dict[str, str] | None = job.get("nextRun", job.get("next"))
+    return following
+
+
 def _is_paused(job: Mapping[str, Any]) -> bool:
-    if job.get("next") and hides_time(job.get("pauses", ()), job["next"]["utc"]):
+    pauses = job.get("pauses", ())
+    following = _next_run(job)
+    if any(pause["state"] == "active" for pause in pauses) or (following and hides_time(pauses, following["utc"])):
         return True
-    return bool(job.get("paused")) or any(pause["state"] == "active" for pause in job.get("pauses", ()))
+    if "nextRun" in job:
+        return not following and any(schedule["paused"] for schedule in job["schedules"] or [job])
+    return bool(job.get("paused"))
 
 
-def _next(job: Timetable, now: float) -> Cell | str:
+def _next(job: Mapping[str, Any], now: float) -> Cell | str:
     if _is_paused(job):
         return Cell("paused", "yellow")
-    return _time(following["utc"], now) if (following := job.get("next")) else ""
+    return _time(following["utc"], now) if (following := _next_run(job)) else ""
 
 
-def _next_with_local_time(job: Timetable, now: float) -> Cell | str:
-    if _is_paused(job) or not (following := job.get("next")):
+def _next_with_local_time(job: Mapping[str, Any], now: float) -> Cell | str:
+    if _is_paused(job) or not (following := _next_run(job)):
         return _next(job, now)
     return Cell(f"{ago(following['utc'], now)}, at {following['local']}", plain=following["utc"])
 

@@ -1,6 +1,7 @@
 """The order of the list of jobs."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from common.features.schedules.store import StoredSchedule
@@ -24,6 +25,8 @@ class Entry:
     is_failing: bool
     match: str = ""
     """The line of its definition that the search has found."""
+    other_times: Sequence[str] = ()
+    """The next time of each separate schedule of a job; '' for one that has none."""
 
     @property
     def owner(self) -> str:
@@ -36,7 +39,8 @@ class Entry:
         # A job and a schedule can have the same id. A tab sorts before all characters of names.
         parts = [_sort_text(name), self.id, "job" if self.job else "schedule"]
         if sort == BY_NEXT_RUN:
-            parts.insert(0, _NEVER if paused else self.schedule.next or _NEVER)
+            times = () if paused else (self.schedule.next, *self.other_times)
+            parts.insert(0, min(filter(None, times), default=_NEVER))
         return "\t".join(parts)
 
 

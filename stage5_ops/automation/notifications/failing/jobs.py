@@ -5,11 +5,11 @@ It reads their runs, because only those that have a receiver have a record. The 
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Annotated, NamedTuple, TypedDict
+from typing import Annotated, NamedTuple, NotRequired, TypedDict
 
 from common.domain.errors import CorruptTask
 from common.domain.status import Status
-from common.features.schedules.results import last_known_state, run_id_of
+from common.features.schedules.results import LastResult, last_known_state, run_id_of
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
@@ -44,6 +44,9 @@ class FailingDocument(TypedDict):
     kind: Annotated[str, ApiField(description="`job` or `schedule`")]
     run: Annotated[str, ApiField(description="the run that has failed, like backup#7, or its id")]
     finishedAt: str
+    missed: NotRequired[
+        Annotated[bool, ApiField(description="it has not run since it missed the time `finishedAt`; `run` is empty")]
+    ]
 
 
 class FailingJob(NamedTuple):
@@ -55,10 +58,23 @@ class FailingJob(NamedTuple):
     branch: str = MAIN
     run_id: str = ""
     """Needed if `run` is a name."""
+    is_paused: bool = False
+    is_missed: bool = False
+    """Whether its newest result is a missed time. Then it has no run."""
 
     def document(self) -> FailingDocument:
         kind = "job" if self.series.is_job else "schedule"
-        return {"name": self.series.id, "kind": kind, "run": self.run, "finishedAt": self.finished_at}
+        document = FailingDocument(name=self.series.id, kind=kind, run=self.run, finishedAt=self.finished_at)
+        if self.is_missed:
+            document["missed"] = True
+        return document
+
+
+class ScheduleResult(NamedTuple):
+    """A schedule with its newest result, if it has one."""
+
+    schedule: StoredSchedule
+    last: LastResult | None
 
 
 class _Result(NamedTuple):
@@ -67,16 +83,30 @@ class _Result(NamedTuple):
 
 
 def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[FailingJob]:
-    """Return those of these projects, or of all, by name. Raises Unavailable.
+    """Return the `last_failures` of these projects, or of all, without the paused ones. Raises Unavailable."""
+    failures = last_failures(store, projects, read_schedule_results(store, projects))
+    return [failing for failing in failures if not failing.is_paused]
 
-    Paused ones are left out, and so are failures whose work was closed or done since.
+
+def read_schedule_results(store: TaskStore, projects: frozenset[str] | None) -> list[ScheduleResult]:
+    """Return all schedules of these projects, or of all. Raises Unavailable."""
+    schedules = list(filter(None, store.schedules(Names(store, projects).listed(store.keys.schedules, "zset"))))
+    results = store.last_results([schedule.fields for schedule in schedules])
+    return list(map(ScheduleResult, schedules, results, strict=True))
+
+
+def last_failures(
+    store: TaskStore, projects: frozenset[str] | None, schedules: Sequence[ScheduleResult]
+) -> list[FailingJob]:
+    """Return the jobs and schedules whose newest result is a failure, by name. Raises Unavailable.
+
+    Failures whose work was closed or done since are left out.
     """
     names = Names(store, projects)
-    schedules = list(filter(None, store.schedules(names.listed(store.keys.schedules, "zset"))))
     results = dict(_results_of_schedules(store, schedules, names))
     found = []
     own_schedules = {}
-    for schedule in schedules:
+    for schedule, _ in schedules:
         if schedule.owned_by_job:
             own_schedules[schedule.schedule_id] = schedule
         else:
@@ -102,16 +132,25 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
             for branch in sorted({*lasts, *own})
         )
         found.extend(failures)
-    now = store.now()
-    active = [failing for failing in found if failing and not _is_paused(failing.series.schedule, now)]
-    paused = PauseStore(store).paused_jobs() if active else {}
-    active = [failing for failing in active if failing.series.owner not in paused]
-    settled = settled_runs(store, {failing.run_id or failing.run: failing.finished_at for failing in active})
+    failed = list(filter(None, found))
+    settled = settled_runs(store, {failing.run_id or failing.run: failing.finished_at for failing in failed})
     first: dict[str, FailingJob] = {}
-    for failing in active:
+    for failing in failed:
         if (failing.run_id or failing.run) not in settled:
             first.setdefault(failing.series.key(store.keys), failing)
-    return sorted(first.values(), key=lambda failing: failing.series.id)
+    return with_pauses(store, sorted(first.values(), key=lambda failing: failing.series.id))
+
+
+def with_pauses(store: TaskStore, found: Sequence[FailingJob]) -> list[FailingJob]:
+    """Mark those whose job or schedule is paused now. Raises Unavailable."""
+    if not found:
+        return []
+    now = store.now()
+    paused_jobs = PauseStore(store).paused_jobs()
+    return [
+        failing._replace(is_paused=failing.series.owner in paused_jobs or _is_paused(failing.series.schedule, now))
+        for failing in found
+    ]
 
 
 def newest_result(store: TaskStore, series: Series, branch: str, status: Status, before: float) -> Position:
@@ -190,9 +229,9 @@ def _was_repeated(failed: Run, successes: Sequence[Run], record: Record) -> bool
 
 
 def _results_of_schedules(
-    store: TaskStore, schedules: Sequence[StoredSchedule], names: Names
+    store: TaskStore, schedules: Sequence[ScheduleResult], names: Names
 ) -> Iterator[tuple[str, _Result]]:
-    for schedule, last in zip(schedules, store.last_results([schedule.fields for schedule in schedules]), strict=True):
+    for schedule, last in schedules:
         if not last:
             continue
         entry, state = last

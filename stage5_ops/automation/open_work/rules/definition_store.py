@@ -1,7 +1,7 @@
 """Reads the definitions from which rules are made, and notes their changes."""
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
 
@@ -94,6 +94,14 @@ class Definitions:
         with suppress(ValueError):
             return dict(json.loads(self._hash(job_id).spec_json))
         return None
+
+
+def separate_schedule_ids(store: TaskStore, job_ids: Sequence[str]) -> list[list[str]]:
+    """Return the separate schedules that start each of these jobs, sorted. Raises Unavailable."""
+    with redis_errors(), store.redis.pipeline(transaction=False) as pipe:
+        for job_id in job_ids:
+            pipe.smembers(work_key(store.keys, job_id, "schedules"))
+        return [sorted(map(str, members)) for members in pipe.execute()]
 
 
 def note_change(store: TaskStore, job_id: str) -> None:

@@ -107,7 +107,8 @@ def test_the_headline_shows_the_progress_of_a_repair(nights: Nights, browser: Br
     keys = [run["key"] for run in repairs.plan_repair()["runs"]]
     repair_id = repairs.start_repair(keys, True, "ann")["repairId"]
     page = browser.get("/").text
-    assert f'href="/repairs/{repair_id}">Repairing: 0 of 2 finished<' in page
+    assert f'href="/repairs/{repair_id}">Repairing ' in page
+    assert ": 0 of 2 finished<" in page
     # The missed night is not part of it.
     assert 'id="repair-all"' in page
     for _ in range(4):

@@ -185,7 +185,10 @@ def test_a_paused_job_names_the_schedules_that_still_start_it(browser: Browser, 
     backend.service.put_schedule("extra", Schedule.of({"cron": "@daily", "job": "twice"}), "tester")
     backend.service.put_schedule("off", Schedule.of({"cron": "@daily", "job": "twice", "paused": True}), "tester")
     browser.post("/schedules/twice/pause")
-    assert 'still start it: <a href="/schedules/extra">extra</a></p>' in browser.get("/jobs/twice").text
+    page = browser.get("/jobs/twice").text
+    rows = re.findall(r'<li data-key="(twice|extra|off)">(.*?)</li>', page, re.DOTALL)
+    assert [(name, ">Paused<" in row) for name, row in rows] == [("twice", True), ("extra", False), ("off", True)]
+    assert "Paused" not in page.partition("<h1>")[2].partition("</h1>")[0]
 
 
 def test_deleting_a_paused_schedule_warns_that_its_pause_ends(browser: Browser) -> None:
