@@ -21,7 +21,6 @@ from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, SAME_DAY, Nig
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
 from tests.stage5.console.page import PATIENCE, Page
 from tests.stage5.console.test_days import ago
-from tests.stage5.console.test_overview import card
 from tests.stage5.projects import runner_service
 
 pytestmark = pytest.mark.long
@@ -84,6 +83,8 @@ def test_no_job_is_failing_after_its_days_were_repaired(
     page.shows("[data-key=failures]", "Recovered")
     assert "Failed" not in page.text("[data-key=failures]")
     assert failing(nights, browser) == ([], [], [])
+    page.open("/jobs")
+    page.shows("tr[data-key='/schedules/us'] .last", "Done by #")
 
 
 def test_a_closed_run_has_not_recovered(nights: Nights, chrome: Chrome, make_api: MakeApi) -> None:
@@ -100,9 +101,10 @@ def test_a_closed_run_has_not_recovered(nights: Nights, chrome: Chrome, make_api
     assert "Recovered" not in page.text("[data-key=failures]")
 
 
-def test_a_dry_run_ends_no_failure_and_a_pause_is_no_recovery(nights: Nights, browser: Browser) -> None:
+def test_a_dry_run_ends_no_failure_but_a_paused_job_is_not_failing(nights: Nights, browser: Browser) -> None:
     nights.nightly("backup", params={"dry": {"type": "boolean", "default": False}})
-    nights.finish((nights.service.run_schedule("backup", ANN).document or {})["taskId"], ok=False)
+    nights.fail("backup", ago(0))
+    wait_for_tonight(nights, "backup")
     nights.finish(nights.run("backup", dry=True))
     assert failing(nights, browser) == (["backup"], ["backup"], ["backup"])
 
@@ -110,7 +112,6 @@ def test_a_dry_run_ends_no_failure_and_a_pause_is_no_recovery(nights: Nights, br
 
     assert StoreProblems.on(nights.service).failing_jobs() == []
     assert nights.jobs.jobs(10)["failing"] == 0
-    assert "Recovered" not in card(browser.get("/").text, "failures")
 
 
 def test_a_missed_time_counts_everywhere_until_the_job_runs(

@@ -41,6 +41,12 @@ class Health:
         """The failing jobs, with those of failing schedules, and the failing schedules that have no job."""
         return {series.owner for series in self.failing}
 
+    @property
+    def unrecovered(self) -> set[str]:
+        """The jobs and schedules whose last failure still counts, also paused ones, and the jobs of these schedules."""
+        failed = [fault.series for fault in self.faults if not fault.is_missed]
+        return {series.id for series in failed} | {series.owner for series in failed}
+
 
 def read_health(store: TaskStore, projects: frozenset[str] | None) -> Health:
     """Return the health of these projects, or of all. Raises Unavailable."""
