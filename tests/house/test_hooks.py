@@ -28,8 +28,10 @@ from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.working_days import expiring_calendars, read_calendar
 from stage5_ops.automation.jobs.cli.left_out import offer_left_out
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
+from stage5_ops.automation.jobs.health import READ_HEALTH
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.jobs.resolver import Resolver
+from stage5_ops.automation.notifications.failing.health import read_health
 from stage5_ops.automation.open_work.run_store import renew_for_retry
 from stage5_ops.automation.open_work.starts import with_scheduled_piece
 from stage5_ops.automation.pause_records.terminal import mark_paused
@@ -76,6 +78,7 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
+        _loaded(READ_HEALTH, read_health),
         _loaded(schedules.BACKFILL, backfill_schedule),
         _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
         _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),

@@ -212,7 +212,7 @@ def test_the_live_update_does_not_overtake_a_form(nights: Nights, chrome: Chrome
                 requests_since.acquire(timeout=PATIENCE)
         return answer
 
-    api.app.wsgi_app = delay_the_answer  # type: ignore[method-assign, assignment]
+    api.app.wsgi_app = delay_the_answer  # type: ignore[method-assign]
     page = Page(chrome, api)
     page.open("/schedules/us")
     page.shows("#pulse", "live")

@@ -1,11 +1,11 @@
 """Answers "is this job failing?" for the start page, the lists of jobs and `dts status`."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
 from common.features.schedules import stage5
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.health import Health
 from stage5_ops.automation.notifications.failing.jobs import (
     FailingJob,
     ScheduleResult,
@@ -18,44 +18,35 @@ from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.history.runs.reader import RunReader
 
 
-@dataclass(frozen=True, slots=True)
-class Health:
-    """The jobs and schedules that need a person. A separate schedule of a job has its own entries."""
-
-    faults: Sequence[FailingJob]
-    """Those whose newest result is a failure or a missed time, also paused ones, by name."""
-    held_up: Sequence[Series]
-    """Those that a problem keeps from running. `dts status` shows that problem."""
-
-    @property
-    def active_faults(self) -> list[FailingJob]:
-        return [fault for fault in self.faults if not fault.is_paused]
-
-    @property
-    def failing(self) -> list[Series]:
-        """All that count as failing. One can be listed twice."""
-        return [*(fault.series for fault in self.active_faults), *self.held_up]
-
-    @property
-    def failing_owners(self) -> set[str]:
-        """The failing jobs, with those of failing schedules, and the failing schedules that have no job."""
-        return {series.owner for series in self.failing}
-
-    @property
-    def unrecovered(self) -> set[str]:
-        """The jobs and schedules whose last failure still counts, also paused ones, and the jobs of these schedules."""
-        failed = [fault.series for fault in self.faults if not fault.is_missed]
-        return {series.id for series in failed} | {series.owner for series in failed}
+def find_faults(store: TaskStore, projects: frozenset[str] | None) -> list[FailingJob]:
+    """Return those whose newest result is a failure or a missed time, unless they are paused. Raises Unavailable."""
+    faults = _faults(store, projects, read_schedule_results(store, projects))
+    return [fault for fault in faults if not fault.is_paused]
 
 
 def read_health(store: TaskStore, projects: frozenset[str] | None) -> Health:
-    """Return the health of these projects, or of all. Raises Unavailable."""
+    """Return those of `find_faults` with those that a problem keeps from running. Raises Unavailable.
+
+    For the latter, `dts status` shows the problem.
+    """
     schedules = read_schedule_results(store, projects)
+    faults = _faults(store, projects, schedules)
+    failing = [fault.series for fault in faults if not fault.is_paused]
+    failing += [*_held_up_schedules(store, schedules), *_held_up_jobs(store, projects)]
+    failed = [fault.series for fault in faults if not fault.is_missed]
+    return Health(
+        failing_jobs={series.id for series in failing if series.is_job},
+        failing_schedules={series.id for series in failing if not series.is_job},
+        failing_owners={series.owner for series in failing},
+        unrecovered={series.id for series in failed} | {series.owner for series in failed},
+    )
+
+
+def _faults(store: TaskStore, projects: frozenset[str] | None, schedules: Sequence[ScheduleResult]) -> list[FailingJob]:
     failures = last_failures(store, projects, schedules)
     failed = {failure.series.key(store.keys) for failure in failures}
     missed = [fault for fault in _missed(store, projects, schedules) if fault.series.key(store.keys) not in failed]
-    faults = sorted([*failures, *with_pauses(store, missed)], key=lambda fault: fault.series.id)
-    return Health(faults, [*_held_up_schedules(store, schedules), *_held_up_jobs(store, projects)])
+    return sorted([*failures, *with_pauses(store, missed)], key=lambda fault: fault.series.id)
 
 
 def _missed(
