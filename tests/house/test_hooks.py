@@ -78,7 +78,6 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(stage5.SLOT_HOLDERS, slot_holders),
         _loaded(stage5.PROJECT_OVERVIEW, project_overview),
         _loaded(schedules.STUCK_IDS, stuck_ids),
-        _loaded(READ_HEALTH, read_health),
         _loaded(schedules.BACKFILL, backfill_schedule),
         _loaded(schedules.DECIDE_WITH_PAUSES, decide_with_pauses),
         _loaded(schedules.PAUSE_WARNINGS, schedule_warnings),
@@ -102,6 +101,10 @@ def test_each_hook_loads_an_object_of_its_type() -> None:
         _loaded(sandboxed._SANDBOX, ToolSandbox),
     }
     assert checked == set(map(resolve_name, hook_targets()))
+
+
+def test_the_hook_inside_stage_5_loads_an_object_of_its_type() -> None:
+    _loaded(READ_HEALTH, read_health)
 
 
 class _Plugins(
