@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from common.domain.batches import batches
 from common.domain.errors import DtsError
 from common.domain.status import Answer
+from dts_client.resources import item_path
 from dts_tools.cli.connection import TaskConnection
 from dts_tools.cli.task_actions import Outcome, first_names
 from dts_tools.output.console import print_note
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from common.features.stage5.jobs.answers import RetryCheck
 
 BATCH = 1000
+MOST_PLANS = 20
+"""For how many steps of one command the plan is read. Each takes a request."""
 
 
 def oldest_first(connection: TaskConnection, workflow_ids: Sequence[str]) -> list[str]:
@@ -34,8 +37,13 @@ class RetryChecks:
     def before_retry(self, ids: Sequence[str], *, workflows: bool = False) -> None:
         """Read the warnings: once a short run has succeeded, nothing shows that its work was done before."""
         field = "workflowIds" if workflows else "taskIds"
-        for run_id, check in _checks(self._connection, field, ids).items():
+        checks = _checks(self._connection, field, ids)
+        for run_id, check in checks.items():
             self._before[workflows, run_id] = check
+        # The id of a step has a dot, and other tasks repeat nothing.
+        with_steps = [run_id for run_id in checks if workflows or "." in run_id]
+        for run_id in with_steps[:MOST_PLANS]:
+            checks[run_id]["warnings"] += _repeats(self._connection, "workflows" if workflows else "tasks", run_id)
 
     def why_refused(self, task_id: str) -> str:
         """Return why the gate has refused one of several tasks. The server gives the reason only for a single one."""
@@ -86,6 +94,15 @@ def _with_obstacle(run: Outcome, obstacle: str) -> Outcome:
     if run.answer.done:
         return run._replace(text=f"{run.id} is retried, but {obstacle}.")
     return run._replace(text=f"{run.text}. For now, {obstacle}")
+
+
+def _repeats(connection: TaskConnection, kind: str, run_id: str) -> list[str]:
+    """Return a warning if the retry repeats steps that have succeeded."""
+    with suppress(DtsError):
+        path = item_path(f"/api/v1/{kind}", run_id)
+        if repeats := connection.http.ask("POST", f"{path}/retry/plan")["repeats"]:
+            return [f"these steps had succeeded, and run again after a rollback or clean-up: {first_names(repeats)}"]
+    return []
 
 
 def _checks(connection: TaskConnection, field: str, ids: Sequence[str]) -> dict[str, RetryCheck]:

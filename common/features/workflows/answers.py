@@ -41,6 +41,10 @@ class StepDocument(TypedDict, total=False):
     """If runs must not overlap: the run that the task waits for, like release#41."""
     waitsForRate: NotRequired[str]
     """The rate that the task waits for, like "bank (10/m)". The task's own `waiting` says about how long."""
+    earlierStart: NotRequired[str]
+    """If the task ran before a manual retry, and has not started since: when that was."""
+    earlierStatus: NotRequired[str]
+    """How that attempt ended, if that is known."""
     child: NotRequired[str]
     """The id of the workflow that the task started."""
     value: NotRequired[str]

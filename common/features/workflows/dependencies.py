@@ -60,6 +60,10 @@ class WorkflowTaskState:
     progress: TaskProgress | None = field(default=None, kw_only=True)
     undoes: Sequence[str] = field(default=(), kw_only=True)
     """The steps that it rolls back or cleans up, if its definition names them."""
+    earlier_start: str = field(default="", kw_only=True)
+    """When it last started before a manual retry."""
+    earlier_status: str = field(default="", kw_only=True)
+    """How that attempt ended, unless a release up to 0.25.0 has retried it."""
     lacks_machine: bool = field(default=False, kw_only=True)
     """Whether its step has left out a machine that was expected."""
 

@@ -182,6 +182,7 @@ def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepD
         **cast(StepDocument, {name: first.get(name) for name in copied if name in first}),
         **({"failureAllowed": True} if failed and all(task.get("failureAllowed") for task in failed) else {}),
         **({"waitsForRate": rate} if rate else {}),
+        **_worst_earlier_attempt(group),
         "status": status,
         "needs": (own or first)["needs"],
         "attempt": 0,
@@ -193,6 +194,13 @@ def _fan_out(own: StepDocument | None, members: Sequence[StepDocument]) -> StepD
         "counts": dict(counts),
         "tasks": tasks,
     }
+
+
+def _worst_earlier_attempt(tasks: Sequence[StepDocument]) -> StepDocument:
+    """Return the fields `earlierStart` and `earlierStatus` for a fan-out."""
+    earlier = [task for task in tasks if task.get("earlierStart")]
+    worst = max(earlier, key=lambda task: task.get("earlierStatus") != Status.SUCCESS, default=StepDocument())
+    return cast(StepDocument, {name: worst.get(name) for name in ("earlierStart", "earlierStatus") if name in worst})
 
 
 def _ran_since(task: StepDocument, since: str) -> bool:

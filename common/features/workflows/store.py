@@ -59,8 +59,21 @@ from dts_client.status import Submitted
 MEMBER_FIELDS = (
     *("status", "attempt", "cause", "when", "needs", "agent", "startedAt", "finishedAt", "waitsFor"),
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
-    *("errorIds", "behind", "parkedIn", "name", "job", "undoes", *PROGRESS_FIELDS),
+    *("errorIds", "behind", "parkedIn", "name", "job", "undoes", "earlierStart", "earlierStatus", *PROGRESS_FIELDS),
 )
+
+
+class DryRetry(NamedTuple):
+    """The result of a dry run of the script `retry`."""
+
+    answers: list[str]
+    """As the script returns them."""
+    task_ids: list[str]
+    """The tasks that would wait again, also if a hook then refuses the retry."""
+    afresh: list[str]
+    """Those of them whose work a rollback or clean-up has undone, and the steps after these."""
+
+
 """The fields of its tasks that a workflow shows."""
 ALL_FIELDS = 256 * 1_048_576
 """The most characters in the tasks of a new workflow. Redis serves nobody else while one script creates them."""
@@ -381,8 +394,7 @@ class WorkflowOperations(TaskWriter):
         would wait. `repair` is internal, too: see repairs.lua. Without `followers`, the run of a job
         starts no jobs that follow it.
         """
-        keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
-        keys += [key for task_id in task_ids for key in self.keys.task_and_history(task_id)]
+        keys = self._retry_keys(task_ids)
         args = [
             str(int(caller.get().trusted)),
             str(bound),
@@ -395,6 +407,16 @@ class WorkflowOperations(TaskWriter):
         return self._run_retry(
             task_ids, renewing_pieces(self, lambda _: self._scripts.call("retry", actor, keys, args))
         )
+
+    def dry_retry(self, task_ids: Sequence[str]) -> DryRetry:
+        """Return what `retry_together` would do, without changing anything. It sees only the tasks in Redis."""
+        args = [str(int(caller.get().trusted)), "0", *task_ids, "together", "", "", "", "dry run"]
+        *answers, planned, afresh = self._scripts.call("retry", "", self._retry_keys(task_ids), args)
+        return DryRetry(answers, planned.split(), afresh.split())
+
+    def _retry_keys(self, task_ids: Sequence[str]) -> list[str]:
+        keys = [self.keys.pending, self.keys.pending_wakeup, self.keys.delayed, self.keys.expiring]
+        return keys + [key for task_id in task_ids for key in self.keys.task_and_history(task_id)]
 
     def bring_back(self, task_ids: Sequence[str]) -> bool:
         """Copy the given tasks from the archive into Redis. Returns False if their ids are in use."""
@@ -475,6 +497,8 @@ def _task_state(
         child=known["child"],
         progress=decode_stored_progress(known),
         undoes=tuple(known["undoes"].split()),
+        earlier_start=known["earlierStart"],
+        earlier_status=known["earlierStatus"],
         silent=status is Status.SUCCESS and known["outputBytes"] == "0",
         held=status is Status.PENDING and bool(known["held"]) and not known["waitsFor"],
         waits_for_rate=rate_of_line(known["parkedIn"]) if status is Status.PENDING else "",

@@ -193,7 +193,7 @@ function Hooks.reserve.retry(plan, first, call)
     Rollbacks.drop_from_kept(plan)
   end
   Items.add_following_items(plan.followers, plan.afresh or {})
-  local refusal = RetryPlans.refusal(plan, first, call) or WorkGate.admit_retry(plan, call)
+  local refusal = RetryPlans.refusal(plan, first, call) or not call.dry and WorkGate.admit_retry(plan, call)
   if call.round and not refusal then
     RetryPlans.use_reserved_room(first, #plan.ids + #plan.followers)
   end

@@ -10,6 +10,8 @@
 --         FULL         there is no room for it, or for its workflow
 --         NOT_FOUND
 --         or another answer of the hook reserve.retry
+-- A dry run changes nothing. After the answers, it returns the ids that would run again, separated by blanks, and then
+-- those of them that start afresh because their work was undone.
 local Attempts = require 'lib.attempts'
 local Deadlines = require 'lib.deadlines'
 local History = require 'lib.history'
@@ -29,6 +31,7 @@ local call = {
   round = ARGV[count + 6] ~= '' and ARGV[count + 6] or nil, -- from a step that retries its child run, without a bound
   repair = ARGV[count + 7] ~= '' and ARGV[count + 7] or nil, -- this and the next are for the hooks
   no_followers = ARGV[count + 8] == 'no followers',
+  dry = ARGV[count + 9] == 'dry run',
 }
 local FIELDS = { 'status', 'attempt', 'reason', 'exitCode', 'error', 'result', 'returned', 'needs', 'workflow', 'progress',
   unpack(Hooks.fields.retry) }
@@ -176,6 +179,15 @@ local function reopen(id, follows)
   end
 end
 
+local planned, afresh = {}, {}
+local function note_planned(plan)
+  for n = 1, #plan.ids + #plan.followers do
+    local id = plan.ids[n] or plan.followers[n - #plan.ids].id
+    planned[#planned + 1] = id
+    afresh[#afresh + 1] = plan.afresh and plan.afresh[id] and id or nil
+  end
+end
+
 -- Retries these ended tasks with their followers, or changes nothing. Returns the answer.
 local function retry(wanted)
   local first, ids = wanted[1], Hooks.may_retry.tasks(wanted)
@@ -184,7 +196,10 @@ local function retry(wanted)
     return 'STALE_STATE'
   end
   local refusal = Hooks.reserve.retry(plan, first, call)
-  if refusal then
+  if call.dry then
+    note_planned(plan)
+    return refusal or 'OK'
+  elseif refusal then
     return refusal
   elseif has_room and not has_room(first, #ids + #plan.followers) then
     return 'FULL'
@@ -240,6 +255,10 @@ if outcome ~= 'OK' then
   for n = 1, count do
     answers[n] = outcome
   end
+end
+if call.dry then
+  answers[count + 1], answers[count + 2] = table.concat(planned, ' '), table.concat(afresh, ' ')
+  return answers
 end
 Hooks.retried.all(call)
 return answers

@@ -69,6 +69,7 @@ def show_workflow(workflow: WorkflowDocument, now: float, opened: str = "") -> N
         print_note(f"submitted by the task {submitter}")
     _print_decisions(workflow)
     steps = (workflow if "steps" in workflow else with_steps(workflow, opened))["steps"]
+    _print_earlier_attempts(steps)
     rows = _step_rows(workflow, steps, opened, now)
     # The tree shows what each task needs; the message has the reason why it did not run.
     shown = [at for at, column in enumerate(TREE) if column != "needs"]
@@ -90,6 +91,13 @@ def _print_drained(workflow: WorkflowDocument) -> None:
 def _print_decisions(workflow: WorkflowDocument) -> None:
     for decision in workflow.get("decisions", ()):
         print_note(decision_text(decision))
+
+
+def _print_earlier_attempts(steps: Sequence[StepDocument]) -> None:
+    for step in steps:
+        if started := step.get("earlierStart"):
+            ended = f" ({step['earlierStatus']})" if step.get("earlierStatus") else ""
+            print_note(f"{step['name']} ran before the retry, at {started}{ended}")
 
 
 def _machine(task: StepDocument, workflow: WorkflowDocument) -> str:

@@ -21,6 +21,7 @@ from stage5_ops.automation.jobs.console.revisions import newer_success
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.operations import StoreOpenWork
+from stage5_ops.automation.reruns.from_step.documents import RerunStart
 from stage5_ops.automation.reruns.from_step.operations import Reruns
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
@@ -83,6 +84,14 @@ def failed_steps(run: WorkflowDocument) -> list[str]:
     return [step_name(step["name"]) for step in run["steps"] if first_failure([step])]
 
 
+def accepted_starts(visit: PageRequest, run: Run, choices: Sequence[Sequence[str]]) -> list[RerunStart]:
+    """Return for each choice of steps from where a new run can start. If the store can't tell, it is left as it is."""
+    with suppress(DtsError):
+        if starts := Reruns.on(visit.context.service).rerun_starts(run.ref.id, choices):
+            return starts
+    return [RerunStart(steps=list(steps), refusal="") for steps in choices]
+
+
 def _page(visit: PageRequest, steps: list[str], refusal: str = "") -> Response:
     service = visit.context.service
     run = read_steps(visit.context, _run_id(visit), StepListing())
@@ -94,11 +103,16 @@ def _page(visit: PageRequest, steps: list[str], refusal: str = "") -> Response:
     except Rejected as error:
         refusal = str(error)
     job = StoreJobs.on(service).job(summary.job_id) if summary.job_id else None
+    names = list(job["workflow"]["tasks"]) if job and job["workflow"] else []
+    alone = accepted_starts(visit, summary, [[name] for name in names])
+    added = accepted_starts(visit, summary, [[*steps, name] for name in names]) if steps else []
     return visit.page(
         "rerun.html",
         status,
         summary=summary,
-        names=list(job["workflow"]["tasks"]) if job and job["workflow"] else [],
+        names=names,
+        only_from={name: start["steps"] for name, start in zip(names, alone, strict=True)},
+        also_from={name: start["steps"] for name, start in zip(names, added, strict=False)},
         earlier={step["name"]: step for step in run["steps"]},
         chosen=steps,
         followed=wants_followers(),

@@ -1,18 +1,25 @@
 """What the user can do with a run, and which of that is recommended."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from urllib.parse import urlencode
 
+from common.domain.errors import DtsError
 from common.features.queries.answers import TaskDocument
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from stage5_ops.automation.followers.pages import followers_of
 from stage5_ops.automation.jobs.console.directory_advice import directory_advice
-from stage5_ops.automation.reruns.pages import Advice, failed_steps, retry_advice
-from stage5_ops.base.runs import Run
+from stage5_ops.automation.jobs.console.lookup import jobs_of
+from stage5_ops.automation.reruns.pages import Advice, accepted_starts, failed_steps, retry_advice
+from stage5_ops.automation.reruns.retry_plans import RetryPlan
+from stage5_ops.automation.reruns.retry_question import plan_of
+from stage5_ops.base.runs import Run, RunRef
 from stage5_ops.console.page_request import PageRequest
 
 RETRYABLE = ("FAILED", "CANCELLED")
+MOST_PLANNED = 1000
+"""The retry of a run with more tasks is planned only after the click, because each update of its page would do that."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +34,17 @@ class Action:
     question: str = ""
     """What the browser asks first."""
     fields: Mapping[str, str] = field(default_factory=dict)
+    steps: Sequence[str] = ()
+    """The steps that its explanation names."""
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Takes the place of the action with this name, if a dry run was refused. `label` is the id of a text."""
+
+    name: str
+    label: str
+    reason: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,39 +55,50 @@ class Choice:
     buttons: Sequence[Action] = ()
     menu: Sequence[Action] = ()
     warnings: Sequence[str] = ()
+    refusals: Sequence[Refusal] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class RunActions:
-    """The actions that this user can take on a run now."""
+    """The actions that this user can take on a run now. One that a dry run refuses is left out."""
 
     visit: PageRequest
     run: Run
     is_left_behind: bool
+    task_count: int
 
     def choice(self, document: TaskDocument | WorkflowDocument, outer: TaskDocument | None) -> Choice:
         """Arrange the actions on the whole run. `outer` is the step that has started a child run."""
         if not self.visit.may("runner"):
             return Choice()
-        actions = list(self._of_task(document) if "taskId" in document else self._of_workflow(document, outer))
+        found = list(self._of_task(document) if "taskId" in document else self._of_workflow(document, outer))
+        actions = [action for action in found if isinstance(action, Action)]
         if self.run.job_id and not document.get("machine"):
             path = f"/jobs/{self.run.job_id}?{self.run.ref.kind}={self.run.ref.id}"
             actions.append(Action("again", "jobs.again", "action.again", path, is_link=True))
         if document["status"] not in RETRYABLE:
             return Choice(buttons=actions)
         advice = retry_advice(self.visit, document) if self._may_repeat else Advice()
-        recommended = next((action for action in actions if action.name == advice.way), None)
+        refusals = [refusal for refusal in found if isinstance(refusal, Refusal) and refusal.name == advice.way]
+        recommended = None if refusals else next((action for action in actions if action.name == advice.way), None)
         if "taskId" in document:
             recommended = self._set_directory(document) or recommended
         others = [action for action in actions if action is not recommended]
         if len(actions) == 1:
-            return Choice(recommended, buttons=others, warnings=advice.warnings)
-        return Choice(recommended, menu=others, warnings=advice.warnings)
+            return Choice(recommended, buttons=others, warnings=advice.warnings, refusals=refusals)
+        return Choice(recommended, menu=others, warnings=advice.warnings, refusals=refusals)
 
     def of_step(self, step: TaskDocument | StepDocument, shown: TaskDocument) -> list[Action]:
         """Return the actions on a step. If that is a child run, `shown` is one of its tasks."""
-        actions = [*self._cancel_and_retry(step), *self._duplicate(shown)] if self.visit.may("runner") else []
-        return [replace(action, name=f"{action.name}-step") for action in actions]
+        found = [*self._cancel_and_retry(step), *self._duplicate(shown)] if self.visit.may("runner") else []
+        return [replace(action, name=f"{action.name}-step") for action in found if isinstance(action, Action)]
+
+    def may_rerun_from(self, step: str) -> bool:
+        """Return whether a new run can start from this step alone."""
+        if not (self._may_repeat and self.run.job_id and self.run.status.final):
+            return False
+        (start,) = accepted_starts(self.visit, self.run, [[step]])
+        return start["steps"] == [step]
 
     @property
     def _may_repeat(self) -> bool:
@@ -82,17 +111,17 @@ class RunActions:
             return None
         return Action("set-directory", "directory.link", "editor.cwd-how", advice.link, is_link=True)
 
-    def _of_task(self, task: TaskDocument) -> Iterator[Action]:
+    def _of_task(self, task: TaskDocument) -> Iterator[Action | Refusal]:
         yield from self._cancel_and_retry(task)
         yield from self._duplicate(task)
 
-    def _cancel_and_retry(self, task: TaskDocument | StepDocument) -> Iterator[Action]:
+    def _cancel_and_retry(self, task: TaskDocument | StepDocument) -> Iterator[Action | Refusal]:
         page = f"/tasks/{task['taskId']}"
         if task.get("submitted") or task["status"] not in ("SUCCESS", *RETRYABLE):
             question = "cancel.sure-family" if task.get("submitted") else "cancel.sure"
             yield Action("cancel", "cancel.verb", "action.cancel", f"{page}/cancel", question=question)
         if self._may_repeat and task["status"] in RETRYABLE:
-            retry = Action("retry", "retry.verb", "action.retry-task", f"{page}/retry")
+            retry = self._retry(RunRef("task", task["taskId"]), "retry.verb", "action.retry-task")
             yield retry
             yield from self._without_followers(retry)
 
@@ -101,7 +130,7 @@ class RunActions:
             path = f"/tasks/new?from={task['taskId']}"
             yield Action("duplicate", "task.duplicate", "action.duplicate", path, is_link=True)
 
-    def _of_workflow(self, workflow: WorkflowDocument, outer: TaskDocument | None) -> Iterator[Action]:
+    def _of_workflow(self, workflow: WorkflowDocument, outer: TaskDocument | None) -> Iterator[Action | Refusal]:
         page = self.run.ref.page
         has_ended = self.run.status.final
         is_child = bool(workflow.get("parent"))
@@ -112,17 +141,42 @@ class RunActions:
             return
         if workflow["status"] in RETRYABLE:
             # Once the step of a child run has ended, a retry must go through it.
-            target = f"/tasks/{outer['taskId']}" if outer and outer["status"] in RETRYABLE else page
-            retry = Action("retry", "workflow.retry", "action.retry-steps", f"{target}/retry")
+            target = RunRef("task", outer["taskId"]) if outer and outer["status"] in RETRYABLE else self.run.ref
+            retry = self._retry(target, "workflow.retry", "action.retry-steps")
             yield retry
             if not is_child:
                 yield from self._without_followers(retry)
         if not workflow.get("job"):
             yield Action("repeat", "workflow.repeat", "action.repeat", f"{page}/repeat")
         elif has_ended and not is_child:
-            query = urlencode({"from": failed_steps(workflow)}, doseq=True)
-            yield Action("rerun", "rerun.title", "action.rerun", f"{page}/rerun?{query}".rstrip("?"), is_link=True)
+            yield from self._rerun(workflow)
 
-    def _without_followers(self, retry: Action) -> Iterator[Action]:
-        if self.run.job_id and followers_of(self.visit, self.run.job_id):
+    def _retry(self, target: RunRef, label: str, explanation: str) -> Action | Refusal:
+        plan = self._plan_of(target)
+        if plan and plan["refusal"]:
+            return Refusal("retry", "retry-plan.refused", plan["refusal"])
+        if plan and plan["runs"]:
+            return Action("retry", label, "retry-plan.explanation", f"{target.page}/retry", steps=plan["runs"])
+        return Action("retry", label, explanation, f"{target.page}/retry")
+
+    def _plan_of(self, target: RunRef) -> RetryPlan | None:
+        with suppress(DtsError):
+            return plan_of(self.visit, target, from_archive=False) if self.task_count <= MOST_PLANNED else None
+        return None
+
+    def _rerun(self, workflow: WorkflowDocument) -> Iterator[Action | Refusal]:
+        """Link to the plan from the failed steps. If that is refused, let the user choose among the other steps."""
+        failed = failed_steps(workflow)
+        job = jobs_of(self.visit).job(self.run.job_id)
+        all_steps = list(job["workflow"]["tasks"]) if job and job["workflow"] else []
+        from_failure, from_beginning = accepted_starts(self.visit, self.run, [failed, all_steps])
+        if failed and from_failure["refusal"]:
+            yield Refusal("rerun", "rerun.refused", from_failure["refusal"])
+        if from_failure["steps"] or from_beginning["steps"]:
+            query = urlencode({"from": from_failure["steps"]}, doseq=True)
+            path = f"{self.run.ref.page}/rerun?{query}".rstrip("?")
+            yield Action("rerun", "rerun.title", "action.rerun", path, is_link=True)
+
+    def _without_followers(self, retry: Action | Refusal) -> Iterator[Action]:
+        if isinstance(retry, Action) and self.run.job_id and followers_of(self.visit, self.run.job_id):
             yield Action("retry-alone", "action.alone", "action.alone-how", retry.path, fields={"followers": "no"})

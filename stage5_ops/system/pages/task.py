@@ -10,8 +10,9 @@ from stage4_api.api import output, requests
 from stage4_api.api.problems import task_not_found
 from stage4_api.api.requests import parse_path, parse_query
 from stage4_api.api.routes import Request, retry_once
-from stage5_ops.automation.jobs.console.questions import ask_before_retry, operator_may_insist, wants_followers
+from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.repairs.closing_pages import after_cancel
+from stage5_ops.automation.reruns.retry_question import question_before_retry
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.output_pieces import PIECE, as_piece, stored_events
@@ -37,7 +38,7 @@ def cancel(visit: PageRequest) -> Response:
 def retry(visit: PageRequest) -> Response:
     """Run the task again."""
     task_id = _id(visit)
-    if question := ask_before_retry(visit, RunRef("task", task_id)):
+    if question := question_before_retry(visit, RunRef("task", task_id)):
         return question
     (answer,) = visit.context.service.retry([task_id], visit.by, wants_followers())
     return _done(visit, "retry", task_id, answer)

@@ -27,10 +27,11 @@ from stage4_api.api.problems import BAD_QUERY, Problem
 from stage4_api.api.requests import parse_query, unknown_parameter
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.lookup import jobs_titled
-from stage5_ops.automation.jobs.console.questions import ask_before_retry, operator_may_insist, wants_followers
+from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.repairs.closing_pages import after_cancel
 from stage5_ops.automation.repairs.plan_pages import show_plan_of_runs
+from stage5_ops.automation.reruns.retry_question import question_before_retry
 from stage5_ops.base.runs import KINDS, RunRef
 from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import LIVE, FlashMessage, PageRequest, PageRoute
@@ -211,7 +212,7 @@ def retry_tasks(visit: PageRequest) -> Response:
         lambda ids: service.retry(ids, visit.by, followers),
         lambda workflow_id: service.retry_workflow(workflow_id, visit.by, followers, if_room=not alone),
     )
-    if alone and (question := ask_before_retry(visit, _selected()[0])):
+    if alone and (question := question_before_retry(visit, _selected()[0])):
         return question
     bulk = BulkRetry(visit, act)
     # A filter names no run, even if it finds only one (docs/security.md).

@@ -13,9 +13,10 @@ from stage4_api.api.requests import parse_path
 from stage4_api.api.routes import retry_once
 from stage4_api.api.workflow_models import StepListing
 from stage4_api.api.workflows import read_steps
-from stage5_ops.automation.jobs.console.questions import ask_before_retry, operator_may_insist, wants_followers
+from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.repairs.closing_pages import after_cancel
+from stage5_ops.automation.reruns.retry_question import question_before_retry
 from stage5_ops.base.runs import RunRef
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.system.pages.run import show_workflow as show
@@ -36,7 +37,7 @@ def cancel(visit: PageRequest) -> Response:
 def retry(visit: PageRequest) -> Response:
     """Run again what failed."""
     workflow_id = _id(visit)
-    if question := ask_before_retry(visit, RunRef("workflow", workflow_id)):
+    if question := question_before_retry(visit, RunRef("workflow", workflow_id)):
         return question
     answer = visit.context.service.retry_workflow(workflow_id, visit.by, wants_followers())
     if answer is Answer.NOT_FOUND:

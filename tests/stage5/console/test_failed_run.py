@@ -93,7 +93,7 @@ def test_an_alarm_is_no_rollback(flows: Flows, browser: Browser) -> None:
 
 def test_a_retry_ends_the_mark(flows: Flows, browser: Browser) -> None:
     run = play(flows, RELEASE, "deploy.1")
-    browser.post(f"/workflows/{run}/retry")
+    browser.post(f"/workflows/{run}/retry", confirmed="yes")
     assert "rolled back" not in badges(browser, run)
     flows.finish_all()
     assert badges(browser, run) == ["Success", "Retried"]

@@ -27,8 +27,11 @@ def wants_followers() -> bool:
     return request.form.get("followers") != "no"
 
 
-def ask_before_retry(visit: PageRequest, run: RunRef) -> Response | None:
-    """Return the question before the retry of a run or a step, or None if it may go ahead. Raises Unavailable."""
+def ask_before_retry(visit: PageRequest, run: RunRef, **shown: Any) -> Response | None:
+    """Return the question before the retry of a run or a step, or None if it may go ahead. Raises Unavailable.
+
+    `shown` has further values for the page.
+    """
     state = None if is_confirmed() else work_of_runs(visit, [run]).get(run)
     if not state:
         return None
@@ -38,7 +41,7 @@ def ask_before_retry(visit: PageRequest, run: RunRef) -> Response | None:
         return None
     may_be_done = needs_no_retry(state) or state["reason"] == "unknown" or state["partlyDoneBy"]
     again = state["workId"] if state["dated"] and may_be_done else ""
-    return _question(visit, state["jobId"], back=run.page, warnings=warnings, again=again, state=state)
+    return _question(visit, state["jobId"], back=run.page, warnings=warnings, again=again, state=state, **shown)
 
 
 def retry_warnings(visit: PageRequest, runs: Sequence[RunRef]) -> dict[RunRef, list[str]]:

@@ -18,9 +18,19 @@ class RerunPlan(TypedDict):
     """The steps that end as they did in the earlier run."""
     waived: list[str]
     """The steps that did not succeed, and are left out."""
+    approvals: list[str]
+    """The reused steps that ask for a new approval, before the steps after them run."""
     followers: list[str]
     """The jobs that start after a success, directly or through others."""
     warnings: list[str]
+
+
+class RerunStart(TypedDict):
+    """Where a new run can start, if somebody wants it to start from certain steps."""
+
+    steps: list[str]
+    """Those steps, and the others that must run with them. Empty if it is refused."""
+    refusal: str
 
 
 class RerunStarted(TypedDict):

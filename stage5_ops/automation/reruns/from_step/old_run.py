@@ -64,9 +64,17 @@ class OldRun:
         if not all(task.status.final for task in self.tasks):
             raise InvalidWorkflow(phrase("rerun.unfinished", "{} has not ended; wait for it, or cancel it", self.name))
         end = max((task.finished_at for task in self.tasks), default="")
+        self._read: dict[tuple[str, bool], OldStep] = {}
         self.ref = ReusedRun(workflowId=stored.workflow_id, name=self.name, createdAt=stored.created_at, finishedAt=end)
 
     def read_step(self, step: str, *, allows_failure: bool) -> OldStep:
+        """Return how a step has ended. Several plans for this run read it only once."""
+        key = (step, allows_failure)
+        if key not in self._read:
+            self._read[key] = self._read_tasks_of(step, allows_failure=allows_failure)
+        return self._read[key]
+
+    def _read_tasks_of(self, step: str, *, allows_failure: bool) -> OldStep:
         """Read one task at a time, because each can have a value of megabytes."""
         found = OldStep()
         for name in self.stored.only_steps().names:

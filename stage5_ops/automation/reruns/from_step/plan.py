@@ -18,6 +18,7 @@ from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
+from stage5_ops.automation.jobs.approval import Approval, strictest
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.inputs import listed
@@ -28,6 +29,14 @@ from stage5_ops.automation.jobs.references.runs import filled_in, find
 from stage5_ops.automation.jobs.runs import RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.reruns.from_step.old_run import OldRun, OldStep, name_of_run
+
+
+class StepMustRun(InvalidWorkflow):
+    """A rerun is refused unless it also starts from this step."""
+
+    def __init__(self, message: str, step: str = "") -> None:
+        super().__init__(message)
+        self.step = step
 
 
 class Rerun:
@@ -61,11 +70,13 @@ class Rerun:
         self._check_named_steps()
         self._graph = graph_of(self.workflow.tasks)
         self.runs = self._with_undoing_steps(self._with_later_steps(self.steps))
-        self._needed = self.before(self.runs)
         self.kept = {name: self._keep(name) for name in self.workflow.in_order() if name not in self.runs}
         """The steps that don't run."""
         self.waived = [name for name, step in self.kept.items() if step.undone or step.waived]
         self.reused = [name for name in self.kept if name not in self.waived]
+        needed = self.before(self.runs)
+        self.approvals = {name: found for name in self.kept if name in needed and (found := self._approval_of(name))}
+        """An approval also guards the later steps, so a reused step asks for it again before they run."""
         self.changed = list(filter(self._has_changed, self.reused))
         self._check_other_branches()
         self._check_values()
@@ -141,7 +152,7 @@ class Rerun:
         earlier = self.old.steps.get(name)
         if earlier is None or _shape(earlier) != _shape(self.workflow.tasks[name]):
             english = "{0} is new since {1}, or has other needs, shards, forEach or job; start from {0} too"
-            raise InvalidWorkflow(phrase("rerun.misfit", english, name, self.old.name))
+            raise StepMustRun(phrase("rerun.misfit", english, name, self.old.name), name)
         jobs = self._jobs_inside(step)
         inner_steps = [inner for job in jobs if job.workflow for inner in job.workflow.tasks.values()]
         if any(part.on_each for part in (step, earlier, *inner_steps)):
@@ -149,18 +160,22 @@ class Rerun:
                 "{0} is a rollout, whose machines may have changed since, so it can't be reused or waived; "
                 "start from {0} too, or retry the run"
             )
-            raise InvalidWorkflow(phrase("rerun.rollout", english, name))
+            raise StepMustRun(phrase("rerun.rollout", english, name), name)
         ended = self.old.read_step(name, allows_failure=step.allow_failure)
         if ended.has_result and (rollback := self._undoing_step(name)):
             english = "{1} has undone {0} in {2}, so its result can't be reused; start from {0} too"
-            raise InvalidWorkflow(phrase("rerun.rolled-back", english, name, rollback, self.old.name))
-        has_approval = step.approval or any(job.approvals for job in jobs)
-        if has_approval and (name in self._needed or ended.undone):
-            english = (
-                "{0} needs an approval, which also guards the steps after it; start from {0} too, or retry the run"
-            )
-            raise InvalidWorkflow(phrase("rerun.approval", english, name))
+            raise StepMustRun(phrase("rerun.rolled-back", english, name, rollback, self.old.name), name)
+        if ended.undone and self._approval_of(name):
+            english = "{0} needs an approval, so it can't be waived; start from {0} too, or retry the run"
+            raise StepMustRun(phrase("rerun.approval", english, name), name)
         return ended
+
+    def _approval_of(self, name: str) -> Approval | None:
+        """Return the strictest approval of a step and of the jobs that it runs."""
+        step = self._written[name]
+        inside = [approval for job in self._jobs_inside(step) for approval in job.approvals]
+        found = [step.approval, *inside] if step.approval else inside
+        return strictest(found) if found else None
 
     def _undoing_step(self, name: str) -> str:
         """Return a rollback of this step, or its clean-up if the new run has work that needs it; or ''."""
@@ -197,7 +212,7 @@ class Rerun:
                 "{0} did not succeed in {1}, and is on another branch. "
                 "Start from {0} too, or from a step after it to waive it"
             )
-            raise InvalidWorkflow(phrase("rerun.other-branch", english, left[0], self.old.name))
+            raise StepMustRun(phrase("rerun.other-branch", english, left[0], self.old.name), left[0])
 
     def _check_values(self) -> None:
         for name in self.runs:
@@ -212,7 +227,8 @@ class Rerun:
                         "{0} uses the value of {1}, which has none in {2}; "
                         "start from {1} too, or give that reference a `default`"
                     )
-                    raise InvalidWorkflow(phrase("rerun.no-value", english, name, reference.task, self.old.name))
+                    why = phrase("rerun.no-value", english, name, reference.task, self.old.name)
+                    raise StepMustRun(why, reference.task)
 
     def _check_protection(self, copies: Sequence[StoredWorkflow]) -> None:
         if not self.kept:
@@ -222,7 +238,7 @@ class Rerun:
         untrusted = [name for name, step in self.kept.items() if step.untrusted]
         if untrusted and self.revision.trusted and (guard := protection.guard_of(job_id)):
             english = "the job {0} is protected, and the result of {1} in {2} is not trusted; start from {1} too"
-            raise InvalidWorkflow(phrase("rerun.untrusted", english, guard, listed(untrusted), self.old.name))
+            raise StepMustRun(phrase("rerun.untrusted", english, guard, listed(untrusted), self.old.name), untrusted[0])
         if caller.get().trusted:
             return
         if protection.why(job_id, None) or (self.revision.trusted and protection.guard_of(job_id)):

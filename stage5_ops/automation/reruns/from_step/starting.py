@@ -15,6 +15,7 @@ from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
+from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.references.runs import ResolvedWorkflow
 from stage5_ops.automation.jobs.starting import INVALID, Cause, JobStarter
 from stage5_ops.automation.jobs.values import message_of
@@ -83,7 +84,8 @@ def _reused_step(rerun: Rerun, name: str, job: JobRun) -> WorkflowTaskSpec:
         shards=written.shards,
         allow_failure=ended.failure_allowed,
     )
-    approval = rerun.revision.job.approval
-    record = replace(job, cause=(), approval=approval.rule("workflow") if approval else None)
+    own, of_job = rerun.approvals.get(name), rerun.revision.job.approval
+    own_rule = own.rule("shards" if written.shards else "task") if own else None
+    record = replace(job, cause=(), approval=combined(own_rule, of_job.rule("workflow") if of_job else None))
     trust = Trust(trusted=rerun.revision.trusted and not ended.untrusted)
     return step.as_run(record).with_trust(trust).with_reused_run(rerun.old.ref)

@@ -32,6 +32,7 @@ def describe(store: TaskStore, rerun: Rerun) -> RerunPlan:
         runs=rerun.runs,
         reused=rerun.reused,
         waived=rerun.waived,
+        approvals=list(rerun.approvals),
         followers=followers,
         warnings=warnings,
     )

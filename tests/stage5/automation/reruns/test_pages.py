@@ -69,3 +69,24 @@ def test_the_plan_is_shown_first_and_two_clicks_start_one_run(office: Pipelines)
     new, _ = office.runs_of("etl")
     assert "reused from etl#1" in browser.get(f"/workflows/{new}").text
     assert office.browser("bob").post(path, **form | {"request": "other"}).status == 409
+
+
+def test_the_blue_button_also_starts_from_a_step_that_was_rolled_back(office: Pipelines) -> None:
+    steps = ETL | {"back": {"undoes": ["convert", "load"], "when": "failure"}}
+    old = office.ended(steps, "load")
+    office.flow("etl", steps, description="mended")
+    browser = office.browser("ann")
+    page = browser.get(f"/workflows/{old}").text
+    assert f'main" id="rerun" href="/workflows/{old}/rerun?from=load&amp;from=convert"' in page
+    assert 'id="rerun-step"' not in page
+    links = re.findall(r'href="([^"]+/rerun\?[^"]+)"', browser.get(f"/workflows/{old}/rerun").text)
+    assert ['id="start"' in browser.get(link.replace("&amp;", "&")).text for link in links] == [True] * 3
+
+
+def test_an_operator_is_told_why_only_an_admin_can_continue(office: Pipelines) -> None:
+    old = office.ended(ETL, "load")
+    office.flow("etl", ETL | {"extract": ETL["extract"] | {"content": "./other"}}, approval=True)
+    page = office.browser("ann").get(f"/workflows/{old}").text
+    assert recommended(page) == []
+    assert "Ask an admin" in page
+    assert recommended(office.browser("root").get(f"/workflows/{old}").text) == ["rerun"]

@@ -90,7 +90,6 @@ def test_a_waived_step_has_no_value(office: Pipelines) -> None:
     [
         ({"shards": 2}, "has other needs, shards"),
         ({"onEach": True}, "is a rollout"),
-        ({"approval": True}, "needs an approval"),
     ],
 )
 def test_some_steps_can_not_be_reused(office: Pipelines, change: dict[str, Any], why: str) -> None:

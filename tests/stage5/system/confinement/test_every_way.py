@@ -86,6 +86,7 @@ def calls(operation: Operation, ids: dict[str, list[str]]) -> Iterator[tuple[Any
     known = arguments(ids) | ({"query": [AuditQuery()]} if operation.name == "audit_page" else {})
     known |= {"kind": ["task", "workflow"]} if operation.name == "jobs_of_run" else {}
     known |= {"steps": [["a"]]} if operation.name in ("plan_rerun", "rerun") else {}
+    known |= {"choices": [[["a"]]]} if operation.name == "rerun_starts" else {}
     if operation.name in ("open_work", "done_by", "close_work", "left_by_cancel"):
         runs = [f"{kind}:{run_id}" for kind in ("task", "workflow") for run_id in ids[kind]]
         known |= {"job": ids["job"], "runs": [runs], "work": [None], "note": ["done"]}

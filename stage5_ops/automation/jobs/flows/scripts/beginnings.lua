@@ -78,7 +78,7 @@ local function keep_beginning(task)
     redis.call('HSET', task.key, 'began', 1)
   end
   if task.startedAt and task.startedAt ~= task.failedStart then
-    redis.call('HSET', task.key, 'earlierStart', task.startedAt)
+    redis.call('HSET', task.key, 'earlierStart', task.startedAt, 'earlierStatus', task.status)
   end
   redis.call('HDEL', task.key, 'failedStart')
 end
