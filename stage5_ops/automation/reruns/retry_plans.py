@@ -86,8 +86,7 @@ class RetryPlanner:
 
     def _steps(self, run: StoredWorkflow, dry: DryRetry, named: Sequence[str], prefix: str = "") -> Iterator[_Planned]:
         planned_ids, afresh_ids = set(dry.task_ids), set(dry.afresh)
-        places = {name: at for at, name in enumerate(run.workflow.in_order())}
-        for task in sorted(self._store.members(run), key=lambda task: places[step_name(task.name)]):
+        for task in self._store.members(run):
             task_id = task_id_of(run.workflow_id, task.name)
             has_failed_itself = task_id in named and not task.skipped
             if task_id not in planned_ids or (task.when == "failure" and not has_failed_itself):
@@ -95,11 +94,13 @@ class RetryPlanner:
             step = prefix + step_name(task.name)
             title = task.title or run.machine
             has_succeeded = task.status is Status.SUCCESS
+            # An item starts afresh with its step.
+            afresh = task_id in afresh_ids or task_id_of(run.workflow_id, step_name(task.name)) in afresh_ids
             if task.child and not has_succeeded:
-                inside = list(self._steps_inside(task.child, f"{step}/", afresh=task_id in afresh_ids))
+                inside = list(self._steps_inside(task.child, f"{step}/", afresh=afresh))
                 yield from inside or [_Planned(step, title, is_repeated=False)]
             else:
-                yield _Planned(step, title, is_repeated=has_succeeded and task.when == "success")
+                yield _Planned(step, title, is_repeated=afresh and has_succeeded and task.when == "success")
 
     def _steps_inside(self, child_id: str, prefix: str, *, afresh: bool) -> Iterator[_Planned]:
         """A step continues its child run or starts a new one, as in flows/children.py."""

@@ -167,15 +167,19 @@ class RunActions:
     def _rerun(self, workflow: WorkflowDocument) -> Iterator[Action | Refusal]:
         """Link to the plan from the failed steps. If that is refused, let the user choose among the other steps."""
         failed = failed_steps(workflow)
-        job = jobs_of(self.visit).job(self.run.job_id)
-        all_steps = list(job["workflow"]["tasks"]) if job and job["workflow"] else []
-        from_failure, from_beginning = accepted_starts(self.visit, self.run, [failed, all_steps])
+        from_failure, from_beginning = accepted_starts(self.visit, self.run, [failed, self._newest_steps()])
         if failed and from_failure["refusal"]:
             yield Refusal("rerun", "rerun.refused", from_failure["refusal"])
         if from_failure["steps"] or from_beginning["steps"]:
             query = urlencode({"from": from_failure["steps"]}, doseq=True)
             path = f"{self.run.ref.page}/rerun?{query}".rstrip("?")
             yield Action("rerun", "rerun.title", "action.rerun", path, is_link=True)
+
+    def _newest_steps(self) -> list[str]:
+        with suppress(DtsError):
+            job = jobs_of(self.visit).job(self.run.job_id)
+            return list(job["workflow"]["tasks"]) if job and job["workflow"] else []
+        return []
 
     def _without_followers(self, retry: Action | Refusal) -> Iterator[Action]:
         if isinstance(retry, Action) and self.run.job_id and followers_of(self.visit, self.run.job_id):

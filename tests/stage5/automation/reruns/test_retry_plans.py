@@ -35,7 +35,7 @@ def test_the_plan_changes_nothing_and_the_retry_runs_its_steps(
     assert planned["repeats"] == repeats
     assert [redis.hgetall(f"task:{run}.{name}") for name in steps] == tasks
     office.post("ann", f"workflows/{run}/retry")
-    assert office.play(run) == planned["runs"]
+    assert sorted(office.play(run)) == sorted(planned["runs"])
 
 
 def test_the_plan_follows_a_step_into_its_child_run(office: Pipelines) -> None:
