@@ -16,8 +16,8 @@ GUARDS = (
         (
             "once: no retry of done work",
             f"{STORE}/hooks.lua",
-            "or WorkGate.admit_retry",
-            "or false and WorkGate.admit_retry",
+            "and WorkGate.admit_retry",
+            "and false and WorkGate.admit_retry",
         ),
         (
             "once: only the person who insists",

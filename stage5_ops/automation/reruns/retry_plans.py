@@ -44,7 +44,10 @@ class _Planned:
 
 
 class RetryPlanner:
-    """For one plan. Without `from_archive`, the plan of an archived run has no steps. Raises Unavailable."""
+    """For one plan. Its methods raise Unavailable.
+
+    The script sees only Redis. With `from_archive`, an archived run is copied there first; otherwise it has no steps.
+    """
 
     def __init__(self, store: TaskStore, *, from_archive: bool) -> None:
         self._store = store

@@ -139,7 +139,9 @@ def test_no_operation_shows_or_changes_anything_foreign(teams: Teams) -> None:
         for values in calls(operation, teams.foreign):
             if found := leaks(answer(ann, operation, values), values):
                 wrong.append((operation.name, values, found))
-            needs_proof = not operation.call.changes and operation.name not in telling
+            # If the admin planned a retry, that would bring their run back from the archive.
+            only_reads = not operation.call.changes and "from_archive" not in operation.signature.parameters
+            needs_proof = only_reads and operation.name not in telling
             if needs_proof and leaks(answer(teams.service, operation, values), values):
                 telling.add(operation.name)
         if (after := teams.of_theirs()) != before:
