@@ -1,25 +1,9 @@
 """A run from a step reuses an approved step, and asks for a new approval before the later steps run."""
 
-from typing import Any
-
 import pytest
 
 from tests.stage5.automation.reruns.conftest import Pipelines
-
-RELEASE: dict[str, dict[str, Any]] = {
-    "build": {},
-    "migrate": {"needs": ["build"], "approval": True},
-    "deploy": {"needs": ["migrate"]},
-}
-FIXED = {"deploy": {"needs": ["migrate"], "content": "./fixed"}}
-
-
-def failed_release(office: Pipelines, steps: dict[str, dict[str, Any]] = RELEASE, failing: str = "deploy") -> str:
-    """Return a run that Bob has approved, and that has then failed."""
-    run = office.ended(steps)
-    office.post("bob", f"tasks/{run}/approve")
-    office.play(run, failing)
-    return run
+from tests.stage5.automation.reruns.releases import FIXED, RELEASE, failed_release
 
 
 def test_the_fixed_step_runs_after_a_new_approval_and_the_migration_is_not_repeated(office: Pipelines) -> None:

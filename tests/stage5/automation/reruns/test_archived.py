@@ -14,6 +14,7 @@ from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.store import ArchivedStore
 from stage5_ops.history.artifacts.manager.store import ArtifactStore
 from tests.stage5.automation.reruns.conftest import Pipelines
+from tests.stage5.automation.reruns.releases import WITH_ROLLBACK
 from tests.stage5.history.archive.moving.world import HASH_LEAVES, STUB_LEAVES
 
 pytestmark = pytest.mark.long
@@ -58,3 +59,24 @@ def test_results_come_from_the_archive_and_outlast_the_old_run(
         assert artifacts.read(copy, 1, 0, 3) == b"csv"
         assert "the result of extract in etl#1 is gone" in office.why_not(old, "load")
         assert [run.get("fromStep") for run in office.get("jobs/etl/runs")["runs"]] == [True, True, True, False]
+
+
+@pytest.mark.parametrize("keep", [HASH_LEAVES, STUB_LEAVES], ids=["stub", "row"])
+def test_the_retry_of_an_archived_run_asks_before_it_repeats_a_step(
+    keep: Any, redis: Redis, local_archive: Archive, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tests.stage5.console.conftest.TaskStore", partial(ArchivedStore, archive=local_archive))
+    office = Pipelines(redis, tmp_path)
+    with closing(office.api):
+        mover = Mover(office.store, local_archive, "m1", keep)
+        run = office.ended(WITH_ROLLBACK, "verify")
+        mover.settle()
+        browser = office.browser("ann")
+        assert 'id="retry"' in browser.get(f"/workflows/{run}").text
+        assert not redis.hexists(f"workflow:{run}", "spec")
+
+        assert "Of these, deploy had succeeded" in browser.post(f"/workflows/{run}/retry").text
+        mover.settle()
+        assert not redis.hexists(f"workflow:{run}", "spec")
+        browser.post(f"/workflows/{run}/retry", confirmed="yes")
+        assert office.now(f"{run}.deploy")["status"] == "PENDING"

@@ -4,12 +4,12 @@ import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
-from tests.stage5.automation.reruns import test_approvals, test_retry_plans
 from tests.stage5.automation.reruns.conftest import Pipelines
+from tests.stage5.automation.reruns.releases import FIXED, RELEASE, WITH_ROLLBACK, failed_release
 from tests.stage5.console.page import Page
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("still_pages")]
-GUARDED = test_retry_plans.RELEASE | {"deploy": {"needs": ["build"], "approval": True}}
+GUARDED = WITH_ROLLBACK | {"deploy": {"needs": ["build"], "approval": True}}
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def page(chrome: Chrome, office: Pipelines) -> Page:
 
 
 def test_a_retry_after_a_rollback_names_its_steps_and_hides_no_earlier_attempt(office: Pipelines, page: Page) -> None:
-    run = test_approvals.failed_release(office, GUARDED, "verify")
+    run = failed_release(office, GUARDED, "verify")
     page.open(f"/workflows/{run}")
     page.click("#retry")
     page.shows("#retry-runs", "deploy, verify.")
@@ -47,8 +47,8 @@ def test_a_retry_after_a_rollback_names_its_steps_and_hides_no_earlier_attempt(o
 
 
 def test_the_blue_button_continues_a_fixed_job_behind_its_approved_step(office: Pipelines, page: Page) -> None:
-    old = test_approvals.failed_release(office)
-    office.flow("etl", test_approvals.RELEASE | test_approvals.FIXED)
+    old = failed_release(office)
+    office.flow("etl", RELEASE | FIXED)
     page.open(f"/workflows/{old}")
     page.click("#rerun.main")
     page.shows("[data-key=migrate]", "reused")
