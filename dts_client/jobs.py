@@ -194,7 +194,7 @@ class Jobs:
         return as_stored(warn_of_definition(stored, f"job {job_id}"))
 
     def delete_job(self, job_id: str, *, if_revision: int | None = None) -> None:
-        """Delete a job. Runs that have been started continue."""
+        """Delete a job. Running runs continue, and those that have not started are cancelled."""
         self._http.ask("DELETE", item_path(PATH, job_id), query=_revision(if_revision))
 
     def _find_run(self, run_id: str, wait: float = 0.0) -> Run:

@@ -53,12 +53,13 @@ class Secrets:
         given = {field: one for field, one in body.items() if one is not None}
         return self._http.ask("PUT", item_path(PATH, name), given, again=False)
 
-    def remove_secret(self, name: str, *, force: bool = False) -> Document | None:
-        """Remove a secret, and return the `jobs` and `schedules` that name it; None if it does not exist.
+    def remove_secret(self, name: str, *, force: bool = False, dry_run: bool = False) -> Document | None:
+        """Remove a secret, and return what needs it, like `jobs` and `waitingTasks`; None if it does not exist.
 
-        If there are any, it raises Refused with the code SECRET_IN_USE, unless `force` is true.
+        If there is any, it raises Refused with the code SECRET_IN_USE, unless `force` is true. With `dry_run` it
+        answers the same, but removes nothing.
         """
-        path, query = item_path(PATH, name), [("force", "true")] * force
+        path, query = item_path(PATH, name), [("force", "true")] * force + [("dryRun", "true")] * dry_run
         return if_found(lambda: self._http.ask("DELETE", path, query=query, again=False), self.secrets)
 
     def rotate_secret_key(self) -> Document:

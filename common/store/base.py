@@ -235,6 +235,11 @@ class BaseWriter(BaseReader):
         return self._limits.pending
 
     @property
+    def max_lost(self) -> int:
+        """How many agents may be lost with a task that has no `maxLost` of its own."""
+        return self._limits.lost
+
+    @property
     def run_budget(self) -> int:
         """The most tasks that one run of a workflow may have, including its child runs."""
         return self._limits.run_budget

@@ -47,18 +47,6 @@ local function is_lost(task, lease)
   return true, boot_before == task.boot and proof
 end
 
--- Returns the next status, and the new number of lost attempts.
-local function outcome(task, reason, own_max_lost)
-  local counts_as_lost = own_max_lost or reason == 'AGENT_LOST' and task.status == 'RUNNING'
-  local lost_count = (tonumber(task.lost) or 0) + (counts_as_lost and 1 or 0)
-  if task.cancelRequested == '1' then
-    return 'CANCELLED', lost_count
-  elseif counts_as_lost and (task.onAgentLost == 'fail' or lost_count >= (own_max_lost or max_lost)) then
-    return 'FAILED', lost_count
-  end
-  return 'PENDING', lost_count
-end
-
 -- Returns the time (ms) since which a task has been ready, or nothing if an agent has started it before.
 local function ready_since(key)
   local created, due, started = hmget(key, 'createdAt', 'dueAt', 'startedAt')
@@ -92,7 +80,7 @@ local function requeue(task, expected)
     return { 'STALE_STATE', status }
   end
 
-  local next_status, lost_count = outcome(task, reason, release.most_lost)
+  local next_status, lost_count = Attempts.after_take_back(task, reason, max_lost, release.most_lost)
   if next_status == 'PENDING' then
     Status.move(id, key, status, next_status, 'lost', lost_count)
     Hooks.moved.back_to_queue(task)

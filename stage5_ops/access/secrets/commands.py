@@ -169,11 +169,13 @@ def list_secrets(redis_url: str | None, as_json: bool) -> None:
 
 @secret.command(short_help="Remove a secret.")
 @click.argument("name")
-@click.option("--force", is_flag=True, help="Remove it even if jobs or schedules use it.")
+@click.option("--force", is_flag=True, help="Remove it even if something needs it.")
+@click.option("--dry-run", is_flag=True, help="Only show what the removal would do, or why it would be refused.")
 @json_option
 @tasks_option
-def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None:
-    """Remove the secret NAME for good. If jobs or schedules use it, they are named, and it stays without --force.
+def remove(name: str, force: bool, dry_run: bool, redis_url: str | None, as_json: bool) -> None:
+    """Remove the secret NAME for good. If jobs, workflows, schedules or waiting tasks need it, they are named, and it
+    stays without --force.
 
     \b
     Examples:
@@ -182,19 +184,20 @@ def remove(name: str, force: bool, redis_url: str | None, as_json: bool) -> None
     \b
     Exit codes: 0 removed · 3 there is no such secret · 4 it is in use, or not allowed · 5 no server
     """
+    from stage5_ops.access.secrets.documents import named_dependents
     from stage5_ops.access.secrets.terminal import checked_name, open_secrets
 
     with open_secrets(redis_url) as secrets:
-        removed = secrets.remove_secret(checked_name(name), force=force)
+        removed = secrets.remove_secret(checked_name(name), force=force, dry_run=dry_run)
     if removed is None:
         raise NotFound(f"there is no secret {name!r}; `dts secret list` shows all")
     if as_json:
         print_json(removed)
         return
-    click.echo(f"{name}\tremoved")
-    for kind in ("jobs", "schedules"):
-        if removed[kind]:
-            print_note(f"These {kind} still use it, and fail from now on: {', '.join(removed[kind])}")
+    click.echo(f"{name}\t{'can be removed' if dry_run else 'removed'}")
+    for kind, names in named_dependents(removed).items():
+        if kind != "projects":
+            print_note(f"These {kind} still use it, and fail without it: {names}")
     for project in removed.get("projects", ()):
         print_note(f"Messages of the project {project} can't be sent to it from now on.")
 

@@ -1,6 +1,7 @@
 """The JSON objects that the operations on secrets return, and the REST API sends."""
 
-from typing import Literal, NotRequired, TypedDict
+from collections.abc import Mapping
+from typing import Any, Literal, NotRequired, TypedDict
 
 
 class SecretFields(TypedDict):
@@ -51,14 +52,25 @@ class SecretList(TypedDict):
     secrets: list[ListedSecret]
 
 
-class RemovedSecret(TypedDict):
-    """The secret that was removed, and the jobs and schedules that still name it."""
+class Dependents(TypedDict):
+    """What needs a secret."""
 
-    name: str
     jobs: list[str]
     schedules: list[str]
+    """Those that name it, or run a job that needs it."""
+    workflows: NotRequired[list[str]]
+    """The other jobs that run one of the `jobs` as a step."""
     projects: NotRequired[list[str]]
     """Its project, if the `notify` of that project names it."""
+    waitingTasks: NotRequired[list[str]]
+    """Up to 20 tasks that would fail when they start."""
+    waitingTaskCount: NotRequired[int]
+
+
+class RemovedSecret(Dependents):
+    """The secret that was removed or, in a dry run, would be removed, and what still needs it."""
+
+    name: str
 
 
 class SecretUsers(TypedDict):
@@ -91,3 +103,13 @@ class SecretRemoval(RemovedSecret):
     """The result of `remove_secret`. The API answers with a problem if it was not `removed`."""
 
     removed: bool
+
+
+def named_dependents(dependents: Mapping[str, Any]) -> dict[str, str]:
+    """Return the ids in Dependents as one text for each kind that has any."""
+    kinds = ("jobs", "workflows", "schedules", "projects")
+    named = {kind: ", ".join(dependents[kind]) for kind in kinds if dependents.get(kind)}
+    if waiting := dependents.get("waitingTasks"):
+        others = dependents["waitingTaskCount"] - len(waiting)
+        named["waiting tasks"] = ", ".join(waiting) + (f" and {others:,} more" if others else "")
+    return named

@@ -75,14 +75,23 @@ def put_secret(visit: PageRequest) -> Response:
     return visit.then("/secrets", *messages)
 
 
+def ask_to_remove_secret(visit: PageRequest) -> Response:
+    """Show what removing a secret would do, from a dry run."""
+    name = visit.path["name"][:200]
+    result = StoreSecrets.on(visit.context.service).preview_remove_secret(name, False)
+    if result is None:
+        return visit.then("/secrets", FlashMessage("secrets.gone", "note", {"name": name}))
+    return visit.page("secret-removal.html", live=False, used=result)
+
+
 def remove_secret(visit: PageRequest) -> Response:
-    """Remove a secret. If it is in use, first show by what."""
+    """Remove a secret. If something has begun to need it since the question, ask again."""
     name, force = request.form.get("name", "")[:200], bool(request.form.get("force"))
     result = StoreSecrets.on(visit.context.service).remove_secret(name, force, visit.by)
     if result is None:
         return visit.then("/secrets", FlashMessage("secrets.gone", "note", {"name": name}))
     if not result["removed"]:
-        return visit.page("secret-in-use.html", 409, live=False, used=result)
+        return visit.page("secret-removal.html", 409, live=False, used=result)
     return visit.then("/secrets", FlashMessage("secrets.removed", values={"name": name}))
 
 
@@ -145,5 +154,6 @@ PAGES = [
     PageRoute("GET", "/secrets", role_of(StoreSecrets.list_secrets), show_secrets, menu="secrets"),
     PageRoute("GET", "/secrets/<name>", role_of(StoreSecrets.secret_users), show_secret),
     PageRoute("POST", "/secrets", role_of(StoreSecrets.put_secret), put_secret, tall=True),
+    PageRoute("GET", "/secrets/<name>/remove", role_of(StoreSecrets.preview_remove_secret), ask_to_remove_secret),
     PageRoute("POST", "/secrets/remove", role_of(StoreSecrets.remove_secret), remove_secret),
 ]

@@ -14,7 +14,7 @@ from stage4_api.api.operation_routes import route_for
 from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, NOT_JSON, SECRET_IN_USE, SECRET_REFUSED, Problem
 from stage4_api.api.requests import Condition, json_body
 from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec
-from stage5_ops.access.secrets.documents import RemovedSecret, RotationState, SecretList, StoredSecret
+from stage5_ops.access.secrets.documents import RemovedSecret, RotationState, SecretList, StoredSecret, named_dependents
 from stage5_ops.access.secrets.models import MAX_VALUE, NAME, SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets
 from stage5_ops.access.secrets.store import SecretError
@@ -28,7 +28,8 @@ class Removal(BaseModel):
 
     model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
 
-    force: Literal["true", "false"] = Field("false", description="remove it even if jobs or schedules use it")
+    force: Literal["true", "false"] = Field("false", description="remove it even if something needs it")
+    dry_run: bool = Field(default=False, alias="dryRun", description="answer or refuse as usual, but change nothing")
 
 
 class KeyRotation(ApiModel):
@@ -63,14 +64,18 @@ def put_secret(context: Context, request: Request) -> Reply:
 
 def remove_secret(context: Context, request: Request) -> Reply:
     """Remove a secret. Tasks that have it already keep running; those that start later fail."""
-    name = request.path["name"]
+    name, force = request.path["name"], request.query.force == "true"
+    secrets = StoreSecrets.on(context.service)
     with _refusals():
-        result = StoreSecrets.on(context.service).remove_secret(name, request.query.force == "true", request.actor)
+        if request.query.dry_run:
+            result = secrets.preview_remove_secret(name, force)
+        else:
+            result = secrets.remove_secret(name, force, request.actor)
     if result is None:
         raise Problem(NOT_FOUND, f"there is no secret {name!r}")
-    users: dict[str, Any] = {kind: ids for kind, ids in result.items() if kind in ("jobs", "schedules", "projects")}
+    users: dict[str, Any] = {kind: ids for kind, ids in result.items() if kind not in ("name", "removed")}
     if not result["removed"]:
-        listed = " and ".join(f"these {kind}: {', '.join(ids)}" for kind, ids in users.items() if ids)
+        listed = " and ".join(f"these {kind}: {names}" for kind, names in named_dependents(users).items())
         raise Problem(SECRET_IN_USE, f"the secret {name} was not removed, because it is used by {listed}", **users)
     return Reply({"name": name, **users})
 

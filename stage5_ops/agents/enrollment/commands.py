@@ -209,33 +209,39 @@ def revoke_token(token_id: str, as_json: bool, **where: Any) -> None:
 
 @click.command(short_help="End the access of a joined agent.")
 @click.argument("agent", metavar="ID")
+@click.option("--dry-run", is_flag=True, help="Only show what would become of its tasks.")
 @enrollment_options
-def revoke(agent: str, as_json: bool, **where: Any) -> None:
-    """Revoke a joined agent. The server refuses its requests at once, and gives it no more tasks. Its running tasks
-    start elsewhere after its lease has ended. This can't be undone; to stop an agent for a while, drain it.
+def revoke(agent: str, dry_run: bool, as_json: bool, **where: Any) -> None:
+    """Revoke a joined agent. The server refuses its requests at once, and the agent kills its tasks. They fail or run
+    again elsewhere, as their `maxLost` says. This can't be undone; to stop an agent for a while, drain it.
 
-    Tasks with `onAgentLost: wait`, such as the steps of jobs, stay RUNNING until their time limit or `dts agent lost`.
+    If the agent can't confirm their end, tasks with `onAgentLost: wait`, such as the steps of jobs, stay RUNNING until
+    their time limit or `dts agent lost`.
 
     \b
-    Example:
+    Examples:
+      dts agent revoke db1 --dry-run
       dts agent revoke db1
 
     \b
     Exit codes: 0 revoked · 3 no agent has joined with this name · 4 not allowed · 5 no server
     """
     from stage5_ops.agents.enrollment.models import AGENT_ID
+    from stage5_ops.agents.enrollment.terminal import revocation_notes
 
     with open_enrollment(**where) as api:
-        if not (re.fullmatch(AGENT_ID, agent) and api.revoke_agent(agent)):
+        revoked = api.revoke(agent, dry_run=dry_run) if re.fullmatch(AGENT_ID, agent) else None
+        if not revoked:
             raise NotFound(
                 f"no agent has joined as {agent!r}, or it is revoked already; `dts agent list` shows the names. "
                 "A direct agent can't be revoked: stop it, and change the password of Redis"
             )
     if as_json:
-        print_json({"agent": agent})
-    else:
-        click.echo(f"{agent}\trevoked")
-        print_note(f"To join a machine with this name and its labels again: dts agent token --reuse {agent}")
+        print_json(revoked)
+        return
+    click.echo(f"{agent}\t{'can be revoked' if dry_run else 'revoked'}")
+    for note in revocation_notes(revoked):
+        print_note(note)
 
 
 @click.command(short_help="Change the labels of a joined agent.")

@@ -1,6 +1,6 @@
 """The JSON objects that the operations of enrollment return."""
 
-from typing import Annotated, NotRequired, TypedDict
+from typing import Annotated, Literal, NotRequired, TypedDict
 
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from dts_client.json_types import ApiField
@@ -55,6 +55,35 @@ class EnrolledAgent(TypedDict):
     revokedAt: str | None
     local: bool
     project: NotRequired[Annotated[str, ApiField(default=DEFAULT_PROJECT)]]
+
+
+class AffectedTask(TypedDict):
+    """A task of an agent that is revoked."""
+
+    taskId: str
+    name: str
+    outcome: Literal["moves", "restarts", "fails", "cancelled"]
+    """A task that `moves` has not started. One that `restarts` is killed, and runs again on another agent."""
+    waitUntil: str | None
+    """With `onAgentLost: wait`: until when it stays RUNNING, unless the agent confirms that it has ended."""
+
+
+class RevokedAgent(TypedDict):
+    """The agent that is revoked or, in a dry run, would be revoked."""
+
+    agent: str
+    local: NotRequired[bool]
+    """True for the agent of a `dts server`."""
+    tasks: NotRequired[list[AffectedTask]]
+    guestTasks: NotRequired[int]
+    """How many tasks of other projects it has too."""
+
+
+class RevocationResult(TypedDict):
+    """The answer of revoke_agent.lua, and the consequences."""
+
+    answer: str
+    revoked: RevokedAgent
 
 
 class LabelResult(TypedDict):

@@ -8,8 +8,8 @@ from typing import Any
 from redis import Redis
 
 from common.domain.errors import Rejected
-from common.domain.status import Answer
-from common.store.base import milliseconds
+from common.domain.status import Answer, Status
+from common.store.base import Limits, milliseconds
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.transports.redis.client import redis_errors
@@ -32,6 +32,17 @@ class Identity:
     revoked_at: str = ""
     token: str = ""
     """The id of its join token; '' for the local agent of a server."""
+
+
+@dataclass(frozen=True, slots=True)
+class Revocation:
+    """What revoking an agent does."""
+
+    answer: Answer
+    """OK, SAME or NOT_FOUND."""
+    is_local: bool
+    next_statuses: Mapping[str, Status]
+    """By the ids of its tasks: the status that each gets when it is taken back from the agent."""
 
 
 class Identities:
@@ -87,13 +98,19 @@ class Identities:
             f"another machine has joined as {agent!r}, the name of this server's agent; set DTS_AGENT to another name"
         )
 
-    def revoke(self, agent: str, by: str) -> Answer:
-        """Revoke an agent's credential. Returns OK, SAME or NOT_FOUND."""
-        return Answer(self._call("revoke_agent", by, agent))
+    def revoke(self, agent: str, by: str, max_lost: int = Limits().lost, *, dry_run: bool = False) -> Revocation:
+        """Revoke an agent's credential. `max_lost` is that of the store, for the tasks that have none."""
+        mode = "dry-run" if dry_run else "revoke"
+        answer, is_local, tasks = self._call("revoke_agent", by, agent, mode, str(max_lost))
+        return Revocation(Answer(answer), bool(is_local), {task_id: Status(status) for task_id, status in tasks})
 
     def retire(self, agent: str) -> None:
         """Revoke a server's own agent until `enroll_local` is called for it again."""
-        self._call("revoke_agent", "server", agent, "1")
+        self._call("revoke_agent", "server", agent, "retire", str(Limits().lost))
+
+    def confirm_end(self, who: Identity, ended: Mapping[str, str]) -> Answer:
+        """Store how boots of a revoked agent have ended, which releases their tasks. Returns OK or FENCED."""
+        return Answer(self._call("confirm_end", who.agent, who.agent, who.joined_at, json.dumps(dict(ended))))
 
     def forget(self, agent: str, seconds: float) -> bool:
         """Remove an agent from all lists if it was revoked so long ago, and has no tasks. Returns whether it has."""

@@ -30,7 +30,7 @@ from stage5_ops.agents.enrollment.operations import (
 from stage5_ops.base.image import RUN_AGENT, in_image
 from stage5_ops.console.merging import CHANGED_MEANWHILE, merge, seen_texts
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
-from stage5_ops.console.security import origin, safe_return_path
+from stage5_ops.console.security import origin
 
 LIFETIMES = {"hour": 3600, "day": 86_400, "week": 604_800}
 _EMPTY = {"labels": "", "lifetime": "hour", "uses": "1", "reuse": ""}
@@ -74,13 +74,24 @@ def revoke_token(visit: PageRequest) -> Response:
     return visit.then("/join", message)
 
 
+def ask_to_revoke_agent(visit: PageRequest) -> Response:
+    """Show what revoking an agent would do, from a dry run."""
+    agent = parse_path({"agent": visit.path["agent"]})["agent"]
+    result = Enrollment.on(visit.context.service).preview_revoke_agent(agent)
+    if result["answer"] == Answer.NOT_FOUND:
+        raise _not_joined(agent)
+    if result["answer"] == Answer.SAME:
+        return visit.then(f"/agents/{agent}", FlashMessage("join.agent-revoked", "note", {"agent": agent}))
+    return visit.page("agent-revocation.html", live=False, revoked=result["revoked"])
+
+
 def revoke_agent(visit: PageRequest) -> Response:
     """Revoke a joined agent."""
     agent = parse_path({"agent": visit.path["agent"]})["agent"]
-    if retry_once(lambda: Enrollment.on(visit.context.service).revoke_agent(agent, visit.by)) is Answer.NOT_FOUND:
+    result = retry_once(lambda: Enrollment.on(visit.context.service).revoke_agent(agent, visit.by))
+    if result["answer"] == Answer.NOT_FOUND:
         raise _not_joined(agent)
-    back = safe_return_path(request.form.get("back", "/agents"))
-    return visit.then(back, FlashMessage("join.agent-revoked", values={"agent": agent}))
+    return visit.then(f"/agents/{agent}", FlashMessage("join.agent-revoked", values={"agent": agent}))
 
 
 def show_labels(visit: PageRequest) -> Response:
@@ -163,6 +174,7 @@ PAGES = [
     PageRoute("GET", "/join", role_of(Enrollment.list_join_tokens), show_form),
     PageRoute("POST", "/join", role_of(Enrollment.create_join_token), create_token),
     PageRoute("POST", "/join/revoke", role_of(Enrollment.revoke_join_token), revoke_token),
+    PageRoute("GET", "/agents/<agent>/revoke", role_of(Enrollment.preview_revoke_agent), ask_to_revoke_agent),
     PageRoute("POST", "/agents/<agent>/revoke", role_of(Enrollment.revoke_agent), revoke_agent),
     PageRoute("GET", "/agents/<agent>/labels", role_of(Enrollment.label_agent), show_labels),
     PageRoute("POST", "/agents/<agent>/labels", role_of(Enrollment.label_agent), change_labels),

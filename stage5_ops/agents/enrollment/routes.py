@@ -2,12 +2,15 @@
 
 from typing import Literal
 
+from pydantic import BaseModel, ConfigDict, Field
+
+from common.domain.status import Answer
 from stage4_api.api.answer_models import fields_from
 from stage4_api.api.operation_routes import plain_route, route_for
 from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
 from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
-from stage5_ops.agents.enrollment.documents import EnrolledAgent, IssuedJoinToken, ListedJoinToken
+from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
+from stage5_ops.agents.enrollment.documents import EnrolledAgent, IssuedJoinToken, ListedJoinToken, RevokedAgent
 from stage5_ops.agents.enrollment.join import JOIN
 from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange, NewJoinToken
 from stage5_ops.agents.enrollment.operations import Enrollment, LabelsRefused, TooManyTokens, issue, relabel
@@ -49,10 +52,12 @@ class JoinedAgentList(ApiModel):
     joined_agents: list[JoinedAgent]
 
 
-class RevokedAgent(ApiModel):
-    """The agent that is revoked."""
+class RevocationOptions(BaseModel):
+    """Parameters for revoking an agent."""
 
-    agent: str
+    model_config = ConfigDict(extra="forbid", frozen=True, defer_build=True)
+
+    dry_run: bool = Field(default=False, alias="dryRun", description="only report what would become of its tasks")
 
 
 class AgentLabels(ApiModel):
@@ -72,6 +77,18 @@ def label_agent(context: Context, request: Request) -> Reply:
     if labels is None:
         raise Problem(NOT_FOUND, f"there is no joined agent {agent!r}")
     return Reply({"agent": agent, "labels": labels})
+
+
+def revoke_agent(context: Context, request: Request) -> Reply:
+    """Revoke a joined agent. Its requests are refused at once, and it kills its tasks."""
+    agent, enrollment = request.path["agent"], Enrollment.on(context.service)
+    if request.query.dry_run:
+        result = enrollment.preview_revoke_agent(agent)
+    else:
+        result = retry_once(lambda: enrollment.revoke_agent(agent, request.actor))
+    if result["answer"] == Answer.NOT_FOUND:
+        raise Problem(NOT_FOUND, f"there is no joined agent {agent!r}")
+    return Reply(result["revoked"])
 
 
 def create_join_token(context: Context, request: Request) -> Reply:
@@ -113,10 +130,11 @@ ROUTES = [
         lambda found, _: {"joinedAgents": found},
         tag="agents",
     ),
-    plain_route(
+    route_for(
         Enrollment.revoke_agent,
-        ResponseSpec("It is revoked.", RevokedAgent),
-        lambda _, agent: {"agent": agent},
+        revoke_agent,
+        {200: ResponseSpec("It is revoked, or it was a dry run.", RevokedAgent)},
+        query=RevocationOptions,
         problems=(NOT_FOUND,),
         ids={"agent": (AGENT_ID, "joined agent")},
     ),

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import logging
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -16,6 +17,8 @@ from stage5_ops.base.agent_api.conversion import beat_to_wire
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import AgentInfo, EndedBoot, LeaseAnswer, Proof, RenewAnswer
 from stage5_ops.base.failing_services import FailingService
+
+log = logging.getLogger("dts.lease")
 
 USUAL_LEASE = 30.0
 """The duration until the server has named one, in seconds."""
@@ -71,6 +74,9 @@ class GatewayLeases:
         request = lease_request(boot, info, self._weight, self._unready, lapsed=self._lapsed)
         try:
             answer = self._client.call(protocol.LEASE, request, max(SLOW_ANSWER, self._seconds / 5), urgent=True)
+        except Revoked:
+            self._confirm_end(boot, request.ended)
+            raise
         except Refused as error:
             if error.code not in ("LEASE_HELD", "BOOT_ENDED"):
                 raise
@@ -101,6 +107,19 @@ class GatewayLeases:
     def release(self, agent: str, boot: str) -> None:
         with contextlib.suppress(Revoked):
             self._client.call(protocol.RELEASE, protocol.ReleaseRequest(boot=boot), SLOW_ANSWER, urgent=True)
+
+    def confirm_own_end(self, boot: str) -> None:
+        """Report that no process of this revoked boot is left, so that its tasks need not wait for their limits."""
+        self._confirm_end(boot, [EndedBoot(boot=boot, how="agent")])
+
+    def _confirm_end(self, boot: str, ended: list[EndedBoot]) -> None:
+        if not ended:
+            return
+        request = protocol.ReleaseRequest(boot=boot, ended=ended)
+        try:
+            self._client.call(protocol.RELEASE, request, urgent=True)
+        except (Unavailable, Refused, Revoked) as error:
+            log.warning("could not confirm that the tasks have ended: %s", error)
 
     def set_unready(self, agent: str, boot: str, reason: str) -> None:
         """Every renewal carries the reason. A new one is sent at once, because renewals are seconds apart."""

@@ -200,10 +200,18 @@ class JobPage(ApiModel):
     failing: int
 
 
+class JobDeletion(JobRevisionSeen):
+    """Parameters for deleting a job."""
+
+    dry_run: bool = Field(default=False, alias="dryRun", description="answer or refuse as usual, but change nothing")
+
+
 class JobDeleted(ApiModel):
-    """The job that was deleted."""
+    """The job that was deleted or, in a dry run, would be deleted."""
 
     job_id: JobId
+    cancelled_runs: list[JobRunBrief] = Field(default=[], description="its runs that had not started")
+    continuing_runs: list[JobRunBrief] = Field(default=[], description="its runs that have started, and go on")
 
 
 class JobParamsSchema(BaseModel):

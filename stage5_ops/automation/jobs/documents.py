@@ -164,3 +164,22 @@ def zone_of(job: Mapping[str, Any]) -> str | None:
         return str(job["schedule"].get("timezone", "UTC"))
     has_dates = any(param.get("of", param.get("type")) in ZONED_TYPES for param in job.get("params", {}).values())
     return "UTC" if has_dates and (job.get("task") or job.get("workflow")) else None
+
+
+class JobUser(TypedDict):
+    """A job or a schedule that names a job, and could not run without it."""
+
+    kind: str
+    id: str
+
+
+class JobRemoval(TypedDict):
+    """What removing a job would do."""
+
+    answer: str
+    """That of delete_job.lua."""
+    refusal: str
+    """The error that the removal would raise because of `usedBy`, or ''."""
+    usedBy: list[JobUser]
+    cancelledRuns: list[BriefRunDocument]
+    continuingRuns: list[BriefRunDocument]

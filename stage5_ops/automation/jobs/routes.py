@@ -1,5 +1,6 @@
 """Jobs in the REST API: write and read them. The routes of their runs are in run_routes.py."""
 
+from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import LARGEST
@@ -77,14 +78,21 @@ def put_job(context: Context, request: Request) -> Reply:
 
 
 def delete_job(context: Context, request: Request) -> Reply:
-    """Delete a job. Its runs stay, and running ones continue. Only admins may delete a job that has secrets, an
-    approval or a hook.
+    """Delete a job. Its runs stay: running ones continue, and those that have not started are cancelled. Only admins
+    may delete a job that has secrets, an approval or a hook.
     """
     job_id, jobs = request.path["jobId"], StoreJobs.on(context.service)
     seen = _seen(context, request)
-    answer = retry_once(lambda: jobs.delete_job(job_id, request.actor, seen, admin=request.admin))
+    removal = jobs.preview_delete_job(job_id, seen, admin=request.admin)
+    if not request.query.dry_run:
+        answer = retry_once(lambda: jobs.delete_job(job_id, request.actor, seen, admin=request.admin))
+    elif removal["refusal"]:
+        raise InvalidJob(removal["refusal"])
+    else:
+        answer = Answer(removal["answer"])
     if answer is Answer.OK:
-        return Reply({"jobId": job_id})
+        runs = {name: removal[name] for name in ("cancelledRuns", "continuingRuns") if removal[name]}
+        return Reply({"jobId": job_id, **runs})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None
     raise conflict(request, _changed(job_id, now["revision"])) if now else no_job(job_id)
 
@@ -145,9 +153,9 @@ ROUTES = [
     route_for(
         StoreJobs.delete_job,
         delete_job,
-        {200: ResponseSpec("The job is deleted.", models.JobDeleted)},
+        {200: ResponseSpec("The job is deleted, or it was a dry run.", models.JobDeleted)},
         headers=IF_MATCH,
-        query=models.JobRevisionSeen,
+        query=models.JobDeletion,
         problems=(NOT_FOUND, problems.JOB_CHANGED, problems.INVALID_JOB),
         ids=IDS,
         tag="jobs",

@@ -174,9 +174,9 @@ class JobStore:
                 raise InvalidJob(why)
         return Answer.CONFLICT, False
 
-    def delete(self, job_id: str, writer: Writer) -> Answer:
-        """Delete a job: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
-        return _permitted(self._call("delete_job", job_id, writer, []), job_id)
+    def delete(self, job_id: str, writer: Writer, *, dry_run: bool = False) -> Answer:
+        """Delete only the definition; see removal.py. Returns OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
+        return _permitted(self._call("delete_job", job_id, writer, [int(dry_run)]), job_id)
 
     def followers(self, job_id: str) -> list[str]:
         """Return the jobs that name this one in `after`, sorted."""

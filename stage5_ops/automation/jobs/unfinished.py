@@ -1,6 +1,6 @@
-"""Warns of the runs that go on when a job is deleted, and says what becomes of its open work."""
+"""Says what becomes of the runs and the open work of a job that is deleted."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from common.features.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
@@ -9,13 +9,24 @@ from stage5_ops.automation.open_work.model import OpenWork, OpenWorkList
 from stage5_ops.base.runs import Run
 
 
-def job_stop_warnings(job: Mapping[str, Any], schedule: Mapping[str, Any] | None) -> list[str]:
-    """Return the warnings about a job's last runs, and about the schedule with the job's id if that is its own."""
-    runs = {run.ref.id: run.short_id for run in map(Run.of, job["runs"]) if not run.status.final}
+def job_stop_warnings(job_id: str, removal: Mapping[str, Any], schedule: Mapping[str, Any] | None) -> list[str]:
+    """Return what a JobRemoval does to the runs of a job, and to the times that wait in the job's own schedule."""
+    warnings = unfinished_warnings(job_id, _short_ids(removal.get("continuingRuns", ())))
+    if cancelled := _short_ids(removal.get("cancelledRuns", ())):
+        english = "this cancels the runs of {} that have not started: {} in all, from {} on"
+        warnings.append(phrase("job.cancels-waiting", english, job_id, len(cancelled), cancelled[-1]))
+    return warnings + dropped_time_warnings(schedule)
+
+
+def dropped_time_warnings(schedule: Mapping[str, Any] | None) -> list[str]:
+    """Return a warning if the schedule is a job's own, and has due times for which it has not created runs yet."""
     if not (schedule and schedule.get("ownedByJob")):
-        return unfinished_warnings(job["jobId"], list(runs.values()))
-    older = [run_id for run_id in schedule["running"] if run_id not in runs]
-    return schedule_stop_warnings({**schedule, "running": [*runs.values(), *older]})
+        return []
+    return schedule_stop_warnings({**schedule, "running": []})
+
+
+def _short_ids(runs: Sequence[Mapping[str, Any]]) -> list[str]:
+    return [Run.of(run).short_id for run in runs]
 
 
 def lost_work_warnings(found: OpenWorkList | None) -> list[str]:

@@ -4,6 +4,7 @@ Both sides use this module, so it imports neither Flask nor Redis. Every request
 fields are ignored. conversion.py converts between these models and the domain's types; errors.py has the refusals.
 """
 
+import operator
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Annotated, Any, Literal, Self, TypeVar
@@ -221,6 +222,8 @@ class ReleaseRequest(Model):
     """Ends the lease, after all tasks have ended and were reported."""
 
     boot: Boot
+    ended: list[EndedBoot] = Field(default=[], max_length=50, exclude_if=operator.not_)
+    """Only from a revoked agent: its boots of which no process is left. Their tasks are released at once."""
 
 
 class ReleaseAnswer(Model):

@@ -90,6 +90,17 @@ class RunReader:
         pages = self._of_jobs(job_ids, RunQuery("whole" if whole else "brief", RUNS_SHOWN))
         return [pages[job_id].runs for job_id in job_ids]
 
+    def unfinished(self, job_id: str) -> list[Run]:
+        """Return all runs of a job that have not ended, newest first. The archive has no such runs."""
+        runs, after = list[Run](), ("", "")
+        while True:
+            page = self._in_redis([job_id], RunQuery("open", BATCH, after))[job_id]
+            runs += [run for run in page.runs if not run.status.final]
+            if not page.cursor:
+                return runs
+            time, _, member = page.cursor.partition(":")
+            after = time, member
+
     def last_ended(self, job_ids: Sequence[str]) -> list[Run]:
         """Return the newest ended run of each job that has one."""
         return [run for page in self._of_jobs(job_ids, RunQuery("ended", RUNS_SHOWN)).values() for run in page.runs]

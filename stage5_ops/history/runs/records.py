@@ -18,8 +18,8 @@ from stage5_ops.base.store.tasks import StoredTask
 class RunQuery:
     """Which runs of each job to read."""
 
-    detail: Literal["ended", "brief", "whole"]
-    """Only the newest one that has ended; all, without how they were started; or all, with that."""
+    detail: Literal["ended", "open", "brief", "whole"]
+    """The newest one that has ended; those that have not; all, without how they were started; or all, with that."""
     count: int
     after: tuple[str, str] = ("", "")
     """The time (ms) and the member of a cursor."""

@@ -54,7 +54,20 @@ local function append(log, offset, text)
   return stored_length, length
 end
 
+-- Returns the next status of a task that is taken back from its agent, and its new number of lost attempts.
+local function after_take_back(task, reason, max_lost, own_max_lost)
+  local counts_as_lost = own_max_lost or reason == 'AGENT_LOST' and task.status == 'RUNNING'
+  local lost_count = (tonumber(task.lost) or 0) + (counts_as_lost and 1 or 0)
+  if task.cancelRequested == '1' then
+    return 'CANCELLED', lost_count
+  elseif counts_as_lost and (task.onAgentLost == 'fail' or lost_count >= (own_max_lost or max_lost)) then
+    return 'FAILED', lost_count
+  end
+  return 'PENDING', lost_count
+end
+
 return {
   last_attempt = last_attempt, next_attempt = next_attempt, add_in_flight = add_in_flight,
   remove_in_flight = remove_in_flight, forget_result = forget_result, record_dead_task = record_dead_task, append = append,
+  after_take_back = after_take_back,
 }

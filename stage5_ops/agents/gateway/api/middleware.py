@@ -30,7 +30,7 @@ from stage5_ops.agents.gateway.endpoints import Outcome, unknown_path
 from stage5_ops.base.agent_api.calls import CALLS
 from stage5_ops.base.agent_api.errors import ERRORS, OVERLOADED, Overloaded, Refused
 from stage5_ops.base.agent_api.parsing import too_large
-from stage5_ops.base.agent_api.protocol import JOIN, POLL, START, Call, credential_hash
+from stage5_ops.base.agent_api.protocol import JOIN, POLL, RELEASE, START, Call, credential_hash
 
 log = logging.getLogger("dts.gateway")
 
@@ -137,6 +137,9 @@ class _Exchange:
             self._parts.credentials.look_up(digest, partial(self._admit, call))
 
     def _admit(self, call: Call[Any, Any], owner: Owner) -> None:
+        if call is RELEASE and isinstance(owner, Refused) and owner.code == "REVOKED":
+            # A revoked agent may confirm that its tasks have ended. Its credential selects its limits.
+            owner = self._digest
         if not isinstance(owner, str):
             self.answer(owner)
             return

@@ -2,6 +2,7 @@
 
 import json
 import logging
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import blake2b
 
@@ -40,13 +41,7 @@ class JoinedLeases:
         agent, boot = who.agent, request.boot
         # Endpoints turns this refusal into a 503, so the agent tries again until the upgrade is done.
         self._store.require([JOINED_AGENTS], Rejected)
-        ended = json.dumps(
-            {
-                ended_boot.boot: ended_boot.how
-                for ended_boot in request.ended
-                if not ended_boot.proof or ended_boot.proof.certain
-            }
-        )
+        ended = json.dumps(certain_ends(request.ended))
         fields = _lease_fields(who, request)
         if request.lapsed:
             # Its renewals may all have arrived. Only the agent knows that their answers came too late.
@@ -125,6 +120,11 @@ class JoinedLeases:
             drain=drained,
             watched=watched,
         )
+
+
+def certain_ends(boots: Sequence[protocol.EndedBoot]) -> dict[str, str]:
+    """Return how each of these boots has ended, if it is certain that none of its processes is left."""
+    return {ended.boot: ended.how for ended in boots if not ended.proof or ended.proof.certain}
 
 
 def _lost() -> Refused:

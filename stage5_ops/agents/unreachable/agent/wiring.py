@@ -34,11 +34,16 @@ class WaitSupport:
 
 
 def support_wait(
-    process: AgentProcess, assigned: AssignedAttempts, start: RequestStart, confirm: Confirm
+    process: AgentProcess,
+    assigned: AssignedAttempts,
+    start: RequestStart,
+    confirm: Confirm,
+    on_ended: Callable[[], None] = lambda: None,
 ) -> WaitSupport:
     """Let this boot run `wait` tasks. Call it before `process.lease`. Different threads call `start` and `confirm`.
 
-    Kills what dead boots have left running, which may block for seconds.
+    Kills what dead boots have left running, which may block for seconds. `on_ended` is called at the end of the boot,
+    if it is certain that none of its processes is left.
     """
     resources, settings = process.resources, process.resources.settings
     guard = OutageGuard(process, start, seconds_suspended)
@@ -53,7 +58,7 @@ def support_wait(
     # Again for each try, because the boot before may be ending just now.
     process.before_retry = lambda: process.lease_fields.update(_earlier_boots(process, records))
     process.before_retry()
-    recorder = _Recorder(process, records, guard)
+    recorder = _Recorder(process, records, guard, on_ended)
     process.before_exit = recorder.note_end
     reconnection = Reconnection(guard, confirm, resources.member, resources.boot_id)
     grants = UnusedGrants(guard.start, assigned, process.running_attempts.in_flight_keys, resources.clock)
@@ -77,8 +82,11 @@ class _Recorder(Service):
 
     name = "boot-record"
 
-    def __init__(self, process: AgentProcess, records: BootRecords, guard: OutageGuard) -> None:
+    def __init__(
+        self, process: AgentProcess, records: BootRecords, guard: OutageGuard, on_ended: Callable[[], None]
+    ) -> None:
         self._process, self._records, self._guard = process, records, guard
+        self._on_ended = on_ended
         self._opened = False
 
     def step(self) -> float:
@@ -89,12 +97,17 @@ class _Recorder(Service):
 
     def note_end(self) -> None:
         """Record that all tasks have ended, if that is certain. Call it when no task can start any more."""
-        if not self._process.running_attempts.busy_slots() and self._guard.all_certain:
+        if self._all_ended():
             self._records.ended()
 
     def close(self) -> None:
         self.note_end()
         self._records.leave()
+        if self._all_ended():
+            self._on_ended()
+
+    def _all_ended(self) -> bool:
+        return not self._process.running_attempts.busy_slots() and self._guard.all_certain
 
     def after_crash(self) -> None:
         self._records.leave()

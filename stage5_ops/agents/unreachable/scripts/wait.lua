@@ -20,7 +20,7 @@ end
 local function extend(task, agent)
   local grace = redis.call('HGET', space .. 'agent:' .. agent, 'grace')
   redis.call('HSET', task, 'waitUntil', Time.iso(wait_bound(task, Time.now, grace)))
-  redis.call('HDEL', task, 'unreachableSince', 'declaredLostBy')
+  redis.call('HDEL', task, 'endedBy', 'unreachableSince', 'declaredLostBy')
 end
 
 -- Returns how a later boot of the agent knows that the processes of `boot` have ended; nil if it does not. Also nil if
@@ -54,10 +54,10 @@ end
 
 -- Returns why a RUNNING attempt may be taken back, as members of a history entry; nil if it may still run.
 local function release_of(task, lease, reason)
-  local wait_until, started, admin = hmget(task.key, 'waitUntil', 'startedAt', 'declaredLostBy')
+  local wait_until, started, admin, confirmed = hmget(task.key, 'waitUntil', 'startedAt', 'declaredLostBy', 'endedBy')
   local bound = Time.instant(wait_until or '') or wait_bound(task.key, Time.instant(started or '') or 0)
   bound = bound + Clock.jumped_since(Time.instant(started or '') or 0)
-  local how = proved_end(task.id, lease, task.boot)
+  local how = confirmed or proved_end(task.id, lease, task.boot)
   if how then
     return ',"released":"proof","endedBy":' .. cjson.encode(how)
   elseif admin then

@@ -274,14 +274,16 @@ def history(
 
 @job.command(short_help="Remove a job.")
 @job_argument
+@click.option("--dry-run", is_flag=True, help="Only show what the removal would do, or why it would be refused.")
 @json_option
 @api_option
 @click.pass_context
-def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
-    """Remove a job with its schedule. Runs that have been started continue.
+def remove(ctx: click.Context, job_id: str, dry_run: bool, as_json: bool) -> None:
+    """Remove a job with its schedule. Running runs continue, and those that have not started are cancelled.
 
     \b
-    Example:
+    Examples:
+      dts job remove report --dry-run
       dts job remove report
 
     \b
@@ -295,12 +297,12 @@ def remove(ctx: click.Context, job_id: str, as_json: bool) -> None:
         found = api.require(job_id)
         schedule = api.connection.tasks.schedule(job_id) if found.get("schedule") else None
         open_work = read_open_work(api.http, job_id)
-        api.remove(job_id, found["revision"])
+        removal = api.remove(job_id, found["revision"], dry_run=dry_run)
     if as_json:
-        print_json({"jobId": job_id})
+        print_json(removal)
     else:
-        print_line(f"{job_id} is removed.")
-    for warning in job_stop_warnings(found, schedule) + lost_work_warnings(open_work):
+        print_line(f"{job_id} can be removed." if dry_run else f"{job_id} is removed.")
+    for warning in job_stop_warnings(job_id, removal, schedule) + lost_work_warnings(open_work):
         print_note(f"warning: {warning}")
     if found.get("source"):
         print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")

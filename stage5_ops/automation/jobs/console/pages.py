@@ -3,7 +3,7 @@
 from common.features.operations.declarations import role_of
 from common.features.schedules.summary import steps_by_timeout, timeouts_of
 from common.features.stage5.jobs.revisions import commit_text
-from stage5_ops.automation.jobs.console import editor
+from stage5_ops.automation.jobs.console import deletion, editor
 from stage5_ops.automation.jobs.console.calls import as_request
 from stage5_ops.automation.jobs.console.definition import show_definition
 from stage5_ops.automation.jobs.console.directory_advice import directory_advice
@@ -47,5 +47,5 @@ PAGES = [
     PageRoute("GET", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.edit),
     PageRoute("POST", "/jobs/<job_id>/edit", role_of(StoreJobs.put_job), editor.save, tall=True),
     PageRoute("POST", "/jobs/<job_id>/edit/preview", role_of(StoreJobs.put_job), editor.preview, tall=True),
-    PageRoute("POST", "/jobs/<job_id>/delete", role_of(StoreJobs.delete_job), editor.delete),
+    PageRoute("POST", "/jobs/<job_id>/delete", role_of(StoreJobs.delete_job), deletion.delete),
 ]

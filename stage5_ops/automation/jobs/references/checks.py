@@ -64,12 +64,17 @@ def stored_jobs(store: TaskStore) -> Lookup:
     return lookup
 
 
-def check_job_change(store: TaskStore, job_id: str, job: Job | None) -> None:
-    """Raise InvalidJob if storing this job, or deleting it for None, would leave something that can't run."""
+def check_job_change(store: TaskStore, job_id: str, job: Job) -> None:
+    """Raise InvalidJob if storing this job would leave something that can't run."""
     if problems := problems_after(store, {job_id: job}, {}):
-        more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
-        shown = "; ".join(problem.message for problem in problems[:SHOWN])
-        raise InvalidJob(f"the job was not {'stored' if job else 'deleted'}: {shown}{more}")
+        raise InvalidJob(refusal_text(problems, "stored"))
+
+
+def refusal_text(problems: Sequence[BrokenReference], verb: str) -> str:
+    """Return why a job was not `stored` or `deleted`."""
+    more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
+    shown = "; ".join(problem.message for problem in problems[:SHOWN])
+    return f"the job was not {verb}: {shown}{more}"
 
 
 def problems_after(

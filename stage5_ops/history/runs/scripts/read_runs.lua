@@ -10,7 +10,8 @@ local Status = require 'lib.status'
 
 -- It returns `count` runs of each job, and begins after the run with this time (ms) and name, unless they are ''.
 local count, after_time, after = tonumber(ARGV[3]), ARGV[4], ARGV[5]
--- `detail` is 'ended': only the newest run that has ended; 'brief'; or 'whole': also their parameters.
+-- `detail` is 'ended': only the newest run that has ended; 'open': only those that have not; 'brief';
+-- or 'whole': also their parameters.
 -- `projects` is as for `among`. A job's list ends before its newest run that belongs to another project.
 local detail, projects = ARGV[6], ARGV[7]
 local job_ids = {}
@@ -58,7 +59,7 @@ local function of_job(id)
     local run = Shared.read_run(names[i], detail)
     listed[names[i]] = run
     ended = ended or run and not run.open
-    if run and (detail ~= 'ended' or ended) then
+    if run and (detail ~= 'ended' or ended) and (detail ~= 'open' or run.open) then
       found[#found + 1] = run
     end
     if ended and detail == 'ended' then

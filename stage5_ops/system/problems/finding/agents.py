@@ -209,7 +209,9 @@ def _problems_of(survey: Survey, agent: Agent, tasks: Sequence[Waiting]) -> Iter
     if unproved := [waiting for waiting in tasks if _is_of_earlier_boot(waiting, agent)]:
         yield holding_up(survey, _restarted(agent, max(waiting.task.wait_until for waiting in unproved)), unproved)
         tasks = [waiting for waiting in tasks if not _is_of_earlier_boot(waiting, agent)]
-    if awaited or agent.state is State.LOST:
+    if awaited and agent.state is State.REVOKED:
+        yield holding_up(survey, _unconfirmed(agent, max(task.wait_until for task in awaited)), tasks)
+    elif awaited or agent.state is State.LOST:
         yield holding_up(survey, _lost(survey, agent, max((task.wait_until for task in awaited), default="")), tasks)
         yield from survey.reported(Kind.AGENT_UNREADY, name)
     elif agent.state is State.UNREADY:
@@ -236,6 +238,18 @@ def _restarted(agent: Agent, awaited_until: str) -> Problem:
     )
     advice = phrase("found.unproved-do", text, minute(awaited_until), name)
     return Problem(Kind.AGENT_LOST, name, summary, advice, page=f"/agents/{name}/lost")
+
+
+def _unconfirmed(agent: Agent, awaited_until: str) -> Problem:
+    name = agent.name
+    summary = phrase("found.unconfirmed", "Agent {} is revoked, and has not confirmed that its tasks have ended.", name)
+    advice = _wait_advice(name, awaited_until)
+    return Problem(Kind.AGENT_LOST, name, summary, advice, page=f"/agents/{name}/lost")
+
+
+def _wait_advice(name: str, awaited_until: str) -> str:
+    text = "Tasks may still run there, so dts waits until {}. If the machine is off, run `dts agent lost {}`."
+    return phrase("found.awaited-do", text, minute(awaited_until), name)
 
 
 def _unready(agent: Agent) -> Problem:
@@ -284,8 +298,7 @@ def _lost(survey: Survey, agent: Agent, awaited_until: str) -> Problem:
         text = "Check that the machine {} is on and connected, and start `dts server` or the unit dts-server there."
         check = phrase("found.serverless-do", text, agent.host)
     if awaited_until:
-        text = "Tasks may still run there, so dts waits until {}. If the machine is off, run `dts agent lost {}`."
-        otherwise, page = phrase("found.awaited-do", text, minute(awaited_until), name), f"/agents/{name}/lost"
+        otherwise, page = _wait_advice(name, awaited_until), f"/agents/{name}/lost"
     else:
         command = f"dts agent {'revoke' if agent.joined else 'drain'} {name}"
         otherwise, page = phrase("found.gone-do", "If it is gone for good, run `{}`.", command), "/agents"

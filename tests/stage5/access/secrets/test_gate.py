@@ -56,7 +56,7 @@ def test_a_secret_that_is_withdrawn_after_the_submission_fails_the_task_by_name(
 ) -> None:
     backend.put("db")
     backend.submit("t", retries=3, **USES)
-    backend.put("db", None, **change) if change else backend.secrets.remove_secret("db", False, "me")
+    backend.put("db", None, **change) if change else backend.secrets.remove_secret("db", True, "me")
     assert backend.start("t", role="web") is None
     assert error in backend.error("t")
     assert not uses(backend)

@@ -29,7 +29,8 @@ def test_a_revoked_agent_leaves_the_lists_after_a_week(
     join(api, re.findall(r"dts_join_[^<]+", admin.post("/join", **FORM).text)[0])
     redis.sadd(keys.known_agents, "db1")
     redis.hset(keys.seen_agents, "db1", json.dumps({"at": from_seconds(backend.store.now())}))
-    assert 'href="/agents/db1"' in admin.followed(admin.post("/agents/db1/revoke", back="/agents")).text
+    admin.post("/agents/db1/revoke")
+    assert 'href="/agents/db1"' in admin.get("/agents").text
     assert agent_documents(backend.store)
     for key in (keys.seen_agents, keys.agent_credentials):
         for field, text in redis.hgetall(key).items():
@@ -51,7 +52,7 @@ def test_only_admins_add_and_revoke_a_machine(make_api: MakeApi, tokens: Tokens)
     assert join(api, token).json["labels"] == {"role": "db", "zone": "a"}
     assert operator.post("/join", **FORM).status == operator.post("/agents/db1/revoke").status == 403
     assert not re.search('href="/join"|/revoke', operator.get("/agents").text)
-    page = admin.followed(admin.post("/agents/db1/revoke", back="/agents/db1")).text
+    page = admin.followed(admin.post("/agents/db1/revoke")).text
     assert ("db1 is revoked" in page, 'href="/join?reuse=db1"' in page) == (True, True)
     assert 'value="role=db, zone=a"' in admin.get("/join?reuse=db1").text
 
@@ -107,8 +108,10 @@ def test_an_admin_copies_the_command_and_revokes_the_agent(
     for path in ("/join", "/agents"):
         page.open(path)
         assert page.run(FAULTS) == [], path
-    page.run("window.confirm = () => true")
-    page.click('form[action="/agents/db1/revoke"] button')
+    page.click('a[href="/agents/db1/revoke"]')
+    page.shows("h1", "db1")
+    assert page.run(FAULTS) == []
+    page.click("#confirm")
     page.shows(".messages", "db1")
     assert (page.run(FAULTS), page.complaints()) == ([], [])
 
@@ -122,7 +125,7 @@ def test_the_buttons_of_a_machine_do_not_touch(
     page = log_in(chrome, api, admin)
     page.resize(1400)
     page.open("/agents")
-    boxes = "return [...document.querySelectorAll('td.buttons button')].map((one) => one.getBoundingClientRect())"
+    boxes = "return [...document.querySelectorAll('td.buttons :is(button, .button)')].map((one) => one.getBoundingClientRect())"
     # If the list of joined agents is slow, Revoke comes with the page's next update.
     until(lambda: len(page.run(boxes)) == 2)
     resume, revoke = page.run(boxes)

@@ -143,6 +143,29 @@ def test_unknown_and_revoked_credentials_are_refused_at_once(rig: Rig, name: str
     assert Agent(rig, "db1").refused(name).startswith("UNAUTHENTICATED")
 
 
+def test_a_revoked_agent_releases_only_the_tasks_of_boots_that_have_certainly_ended(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    agent.running("backup", on_agent_lost="wait")
+    rig.identities.revoke("db1", "admin")
+
+    def taken_back() -> bool:
+        ((answer, _),) = rig.store.requeue(rig.store.in_flight_tasks("db1"), "AGENT_LOST", "leader")
+        return answer.done
+
+    assert agent.refused("release").startswith("REVOKED")
+    agent.ask("release", ended=[{"boot": "0123456789abcdef0123"}])
+    assert (rig.redis.exists("agent:db1"), taken_back()) == (1, False)
+    agent.ask("release", ended=[{"boot": agent.boot, "how": "agent"}])
+    assert (rig.redis.exists("agent:db1"), taken_back()) == (0, True)
+
+
+def test_a_replaced_credential_releases_no_task_of_its_successor(rig: Rig) -> None:
+    agent = rig.agent("db1")
+    agent.running("backup", on_agent_lost="wait")
+    rig.identities.enroll_local("db1", {}, "f" * 64)
+    assert agent.refused("release", ended=[{"boot": agent.boot}]).startswith("REVOKED")
+
+
 def test_a_poll_has_the_whole_desired_state_of_its_own_boot(rig: Rig) -> None:
     agent, other = rig.agent("db1"), rig.agent("web1")
     empty = agent.ask("poll")

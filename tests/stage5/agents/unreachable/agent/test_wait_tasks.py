@@ -166,9 +166,12 @@ def test_the_next_boot_proves_the_end_so_the_task_does_not_wait_for_its_timeout(
     assert [(task.ended().status, task.ended().attempt) for task in tasks] == [(Status.SUCCESS, 2)] * 2
 
 
-def test_a_revoked_agent_ends_its_wait_tasks(site: Site, tmp_path: Path) -> None:
+def test_a_revoked_agent_ends_its_wait_tasks_and_says_so(site: Site, tmp_path: Path) -> None:
     agent = site.join("revoked", "kind=revoked")
     task = Ticker(site, "revoked", tmp_path / "task", on_agent_lost="wait")
     assert site.request("POST", "/api/v1/agents/revoked/revoke").status < 300
     task.gone()
     assert agent.wait() != 0
+    with site.store() as store:
+        until(lambda: (found := store.get(task.task_id)) and found.status is Status.PENDING, within=60)
+        assert store.history(task.task_id)[-1]["endedBy"] == "agent"

@@ -59,17 +59,25 @@ def test_runs_wait_in_order_for_the_rollback_and_name_the_run_before_them(flows:
     assert not flows.redis.keys("*:line")
 
 
-def test_a_retry_waits_and_goes_before_newer_runs_also_of_a_deleted_job(
+def test_a_retry_waits_and_goes_before_newer_runs(
     flows: Flows, capsys: pytest.CaptureFixture[str]
 ) -> None:
     put_ordered(flows, {"a": {}})
     first, *_ = (flows.run("release") for _ in range(3))
     flows.finish(f"{first}.a", ok=False)
-    flows.jobs.delete_job("release", ROOT)
     flows.service.retry([f"{first}.a"], ANN)
     ApprovalNotes(TaskConnection(flows.service, SystemClock())).of_retry(first)
     assert "It waits for release#2" in capsys.readouterr().err
     assert order(flows) == "213"
+
+
+def test_deleting_a_job_cancels_its_waiting_runs_and_a_retry_still_waits_for_its_turn(flows: Flows) -> None:
+    put_ordered(flows, {"a": {}, "b": {"needs": "a"}, "tidy": {"needs": "b", "when": "always"}})
+    first, second, _ = (flows.run("release") for _ in range(3))
+    flows.finish(f"{first}.a")
+    flows.jobs.delete_job("release", ROOT)
+    flows.service.retry_workflow(second, ANN)
+    assert order(flows) == "11222"
 
 
 @pytest.mark.parametrize("deploy", [DEPLOY, DEPLOY | {"job": "machine"}, {"job": "rollout"}])

@@ -1,0 +1,101 @@
+"""Finds all that fails when a secret is removed: also what uses it through a job, and the tasks that wait."""
+
+import json
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from common.domain.batches import batches
+from common.domain.status import Status
+from common.features.schedules.store import StoredSchedule
+from common.features.stage5.teams.names import Names
+from common.store.tasks import TaskStore
+from common.transports.redis.client import redis_errors
+from common.transports.redis.fields import text_field
+from stage5_ops.access.secrets.documents import Dependents
+from stage5_ops.access.secrets.users import notified_projects, secrets_in, users_of
+from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.store.field_reads import read_fields
+from stage5_ops.base.store.jobs import JobHash, read_jobs
+from stage5_ops.base.store.schedules import read_schedules
+
+BATCH = 1000
+LISTED_TASKS = 20
+_WAITING = (Status.PENDING, Status.SCHEDULED, Status.DISPATCHED)
+_SECRET_FIELDS = (text_field("secrets"), text_field("secretFiles"))
+
+
+def dependents_of(store: TaskStore, name: str) -> Dependents:
+    """Return what needs a secret. Raises Unavailable."""
+    users = users_of(store, name)
+    dependents = Dependents(jobs=users["jobs"], schedules=users["schedules"])
+    if users["jobs"]:
+        workflows, schedules = _indirect_users(store, name, users["jobs"])
+        dependents["schedules"] = sorted({*users["schedules"], *schedules})
+        if workflows:
+            dependents["workflows"] = workflows
+    if projects := notified_projects(store, name):
+        dependents["projects"] = projects
+    if waiting := sorted(_waiting_tasks(store, name)):
+        dependents["waitingTasks"] = waiting[:LISTED_TASKS]
+        dependents["waitingTaskCount"] = len(waiting)
+    return dependents
+
+
+def _indirect_users(store: TaskStore, name: str, direct: list[str]) -> tuple[list[str], list[str]]:
+    """Return the jobs and the separate schedules that run a job whose tasks need the secret, however deep."""
+    own = Names(store, frozenset([Names(store).project(name)]))
+    job_ids = own.listed(JobKeys(store.keys).all, "set")
+    stored = read_jobs(store, job_ids, JobHash.spec_json, strict=False)
+    jobs = {job_id: _parse(job.spec_json) for job_id, job in zip(job_ids, stored, strict=True)}
+    # A job that names the secret only for its messages or its hook still runs.
+    failing = {job_id for job_id in direct if _tasks_need(jobs.get(job_id, {}), name)}
+    inner_jobs = {job_id: _jobs_run_by(job) for job_id, job in jobs.items()}
+    while more := {job_id for job_id, inner in inner_jobs.items() if inner & failing} - failing:
+        failing |= more
+    schedule_ids = own.listed(store.keys.schedules, "zset")
+    found = read_schedules(store, schedule_ids, StoredSchedule.spec_json, StoredSchedule.owned_by_job)
+    schedules = [
+        schedule_id
+        for schedule_id, schedule in zip(schedule_ids, found, strict=True)
+        if not schedule.owned_by_job and _jobs_run_by(_parse(schedule.spec_json)) & failing
+    ]
+    return sorted(failing.difference(direct)), schedules
+
+
+def _parse(definition: str) -> Mapping[str, object]:
+    with suppress(ValueError, TypeError, RecursionError):
+        return dict(json.loads(definition))
+    return {}
+
+
+def _tasks_of(definition: Mapping[str, object]) -> list[Mapping[str, object]]:
+    """Return the task of a job or a schedule, or the steps of its workflow."""
+    match definition:
+        case {"workflow": {"tasks": dict(steps)}}:
+            return [step for step in steps.values() if isinstance(step, dict)]
+        case {"task": dict(task)}:
+            return [task]
+    return []
+
+
+def _tasks_need(job: Mapping[str, object], name: str) -> bool:
+    needs = [{field.name: task.get(field.name) for field in _SECRET_FIELDS} for task in _tasks_of(job)]
+    return name in secrets_in(needs)
+
+
+def _jobs_run_by(definition: Mapping[str, object]) -> set[str]:
+    named = (part.get("job") for part in (definition, *_tasks_of(definition)))
+    return {job_id for job_id in named if isinstance(job_id, str)}
+
+
+def _waiting_tasks(store: TaskStore, name: str) -> Iterator[str]:
+    """Yield the tasks that have not got the secret yet. Only tasks of its own project can name it."""
+    with redis_errors():
+        task_ids = {
+            str(task_id) for status in _WAITING for task_id in store.redis.zrange(store.keys.index(status), 0, -1)
+        }
+    for batch in batches(list(task_ids), BATCH):
+        rows = read_fields(store.redis, map(store.keys.task, batch), _SECRET_FIELDS, strict=False)
+        for task_id, row in zip(batch, rows, strict=True):
+            if any(name in _parse(text).values() for text in row.values() if text):
+                yield task_id

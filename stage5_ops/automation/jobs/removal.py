@@ -1,0 +1,91 @@
+"""Removes a job. The console, the API and `dts apply` all use this, also for their dry runs.
+
+Runs that have not started are cancelled, so that none begins after the removal. Runs that have started continue.
+"""
+
+from collections.abc import Sequence
+
+from common.domain.errors import InvalidJob
+from common.domain.status import Answer
+from common.domain.tracing import acting_as
+from common.features.admission.work import Way
+from common.features.stage5.teams.scope import scope
+from common.store.tasks import TaskStore
+from common.transports.redis.fields import text_field
+from stage5_ops.automation.jobs.changes import admit_job
+from stage5_ops.automation.jobs.documents import JobRemoval
+from stage5_ops.automation.jobs.references.checks import BrokenReference, problems_after, refusal_text
+from stage5_ops.automation.jobs.store import JobStore, Writer
+from stage5_ops.base.runs import Run
+from stage5_ops.base.store.field_reads import read_fields
+from stage5_ops.history.runs.reader import RunReader
+
+_OUTER_RUN = (text_field("workflow"), text_field("parent"))
+"""A step has the first of these fields, and a child run has the second."""
+
+
+def remove_job(store: TaskStore, job_id: str, writer: Writer) -> Answer:
+    """Check the removal of a job, and carry it out: OK, NOT_FOUND or CONFLICT. Raises Rejected."""
+    if broken := _check(store, job_id, writer):
+        raise InvalidJob(refusal_text(broken, "deleted"))
+    return delete_job(store, job_id, writer)
+
+
+def preview_removal(store: TaskStore, job_id: str, writer: Writer) -> JobRemoval:
+    """Take the steps of `remove_job` without writing. Raises Rejected if the caller may not remove the job."""
+    broken = _check(store, job_id, writer)
+    answer = JobStore(store).delete(job_id, writer, dry_run=True)
+    waiting, started = _unfinished_runs(store, job_id)
+    return {
+        "answer": str(answer),
+        "refusal": refusal_text(broken, "deleted") if broken else "",
+        "usedBy": [{"kind": user.kind, "id": user.id} for user in broken],
+        "cancelledRuns": [run.brief() for run in waiting],
+        "continuingRuns": [run.brief() for run in started],
+    }
+
+
+def delete_job(store: TaskStore, job_id: str, writer: Writer) -> Answer:
+    """Delete a job whose removal was checked: OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin. It may be repeated."""
+    jobs = JobStore(store)
+    answer = jobs.delete(job_id, writer, dry_run=True)
+    if answer is not Answer.OK:
+        return answer
+    # First, so that a crash in between leaves no run that waits for a job which is gone.
+    _cancel_waiting_runs(store, job_id, writer.by)
+    answer = jobs.delete(job_id, writer)
+    if answer is Answer.OK:
+        # Until the job was deleted, its schedule could create another run.
+        _cancel_waiting_runs(store, job_id, writer.by)
+    return answer
+
+
+def _check(store: TaskStore, job_id: str, writer: Writer) -> list[BrokenReference]:
+    """Return what could not run without the job. Raises Rejected if the caller may not remove it."""
+    with acting_as(admin=writer.admin):
+        admit_job(store, job_id, None, Way.DELETE)
+    return problems_after(store, {job_id: None}, {})
+
+
+def _cancel_waiting_runs(store: TaskStore, job_id: str, by: str) -> None:
+    """The newest run is cancelled first, so that no waiting run gets the turn of a cancelled one."""
+    waiting, _ = _unfinished_runs(store, job_id)
+    for run in waiting:
+        if run.ref.kind == "task":
+            store.cancel([run.ref.id], by)
+        else:
+            # Only a run that is being retried may have left something to clean up.
+            store.cancel_workflow(run.ref.id, by, "always" if run.retried else "")
+
+
+def _unfinished_runs(store: TaskStore, job_id: str) -> tuple[Sequence[Run], Sequence[Run]]:
+    """Return the runs that a removal cancels, and those that continue. A step of another run belongs to that run."""
+    runs = RunReader(store, scope()).unfinished(job_id)
+    outer_runs = read_fields(store.redis, (run.ref.key(store.keys) for run in runs), _OUTER_RUN, strict=False)
+    waiting, started = [], []
+    for run, outer in zip(runs, outer_runs, strict=True):
+        if run.started_at or any(outer.values()):
+            started.append(run)
+        else:
+            waiting.append(run)
+    return waiting, started
