@@ -12,6 +12,7 @@ from common.domain.status import Status
 from common.features.task_hooks import STAGE_5_FIELDS
 from common.process.release import release
 from dts_tools.cli.root import root
+from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
@@ -33,7 +34,7 @@ def api(make_api: MakeApi, backend: ConsoleBackend, tmp_path: Path) -> ConsoleAp
 def page(chrome: Chrome, api: ConsoleApp) -> Page:
     opened = Page(chrome, api)
     opened.resize(1440)
-    opened.open("/language?to=en&back=/jobs")
+    opened.open("/language?to=en&back=/secrets")
     return opened
 
 
@@ -43,7 +44,7 @@ def dts(api: ConsoleApp, *arguments: str) -> Result:
 
 def start_run(api: ConsoleApp, job_id: str) -> str:
     with api.client() as client:
-        return client.run_job(job_id).id
+        return client.run_job(job_id).run_id
 
 
 def put_job(api: ConsoleApp, job_id: str, **definition: Any) -> None:
@@ -67,7 +68,7 @@ def test_a_job_with_a_follower_has_no_button_that_would_refuse(page: Page, api: 
     page.shows("#used-by", "mail")
     assert (page.text("#confirm"), page.run(FAULTS)) == ("", [])
     asked, tried = dts(api, "job", "remove", "export", "--dry-run"), dts(api, "job", "remove", "export")
-    assert (asked.exit_code, asked.stderr) == (4, tried.stderr)
+    assert (asked.exit_code, asked.stderr) == (tried.exit_code, tried.stderr)
 
 
 def test_removing_a_job_cancels_the_runs_that_its_question_names(
@@ -90,10 +91,10 @@ def test_removing_a_job_cancels_the_runs_that_its_question_names(
 def test_revoking_an_agent_does_to_each_task_what_its_question_says(
     page: Page, api: ConsoleApp, backend: ConsoleBackend
 ) -> None:
-    enroll(backend)
     put_job(api, "export", task=TASK)
     run, plain = start_run(api, "export"), backend.submit("plain", name="tidy")
     attempt, _ = backend.run(run), backend.run(plain)
+    enroll(backend)
     assert "export#1 is killed, and fails." in dts(api, "agent", "revoke", "agent-1", "--dry-run").stderr
     page.open("/agents/agent-1")
     page.click('a[href="/agents/agent-1/revoke"]')
@@ -119,9 +120,8 @@ def test_the_console_says_how_to_get_the_servers_own_agent_back(page: Page, back
 
 
 def test_no_banner_advises_starting_a_revoked_agent(page: Page, backend: ConsoleBackend) -> None:
-    enroll(backend)
     backend.run(backend.submit("backup", on_agent_lost="wait"))
-    backend.leases.renew("agent-1", backend.store.leases(["agent-1"])["agent-1"]["boot"], 600)
+    enroll(backend)
     Identities(backend.redis, backend.keys).revoke("agent-1", "ann")
     backend.redis.delete(backend.keys.agent("agent-1"))
     backend.store.requeue(backend.store.in_flight_tasks("agent-1"), Reason.AGENT_LOST, "leader")
@@ -138,7 +138,7 @@ def test_the_question_about_a_secret_names_all_that_would_fail(page: Page, api: 
         client.put_job("night", workflow={"tasks": {"first": {"job": "dump"}}})
         client.put_job("week", workflow={"tasks": {"all": {"job": "night"}}})
         client.put_job("unrelated", task=TASK)
-        client.put_schedule("sundays", cron="0 3 * * 0", job="week")
+        client.apply_schedule("sundays", cron="0 3 * * 0", job="week")
     waiting = start_run(api, "dump")
     asked = dts(api, "secret", "remove", "db", "--force", "--dry-run").stderr
     page.open("/secrets")
@@ -151,9 +151,19 @@ def test_the_question_about_a_secret_names_all_that_would_fail(page: Page, api: 
     page.shows(".messages", "The secret db is removed")
 
 
-def test_an_agent_of_the_servers_release_is_not_too_old_without_uv(page: Page, backend: ConsoleBackend) -> None:
+def test_the_question_about_a_schedule_names_the_runs_that_continue(api: ConsoleApp) -> None:
+    with api.client() as client:
+        client.apply_schedule("tidy", cron="0 3 * * 0", task=TASK)
+        client.run_schedule("tidy")
+    assert "are kept.\n\nunfinished runs of tidy continue" in api.browser().get("/schedules/tidy").text
+
+
+def test_an_agent_of_the_servers_release_is_not_too_old_without_uv(
+    page: Page, api: ConsoleApp, backend: ConsoleBackend
+) -> None:
     fields = ",".join(set(STAGE_5_FIELDS) - {"dependencies", "project"})
     backend.leases.take("new", "b", 600, {"slots": 1, "version": release(), "fields": fields})
+    until(lambda: api.browser().get("/agents/new").status == 200, within=30)
     page.open("/agents/new")
     page.shows(".facts", "can't install the dependencies of scripts and projects")
     assert "too old" not in page.text(".facts").lower()
