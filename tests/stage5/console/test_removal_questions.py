@@ -82,6 +82,7 @@ def test_removing_a_job_cancels_the_runs_that_its_question_names(
     page.click("#delete")
     page.shows("#cancelled", "export #2")
     page.shows("#continuing", "export #1")
+    assert "`dts cancel export#1`" in dts(api, "job", "remove", "export", "--dry-run").stderr
     assert statuses(backend, running, waiting) == [Status.RUNNING, Status.PENDING]
     page.click("#confirm")
     page.shows(".messages", "Job export removed")

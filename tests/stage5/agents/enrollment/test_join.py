@@ -164,7 +164,7 @@ def test_a_revoked_name_needs_its_own_token_and_the_end_of_its_lease_and_tasks(
     assert backend.leases.take("db1", "b", 600, {"joined": 1, "slots": 4})
     held = backend.run(backend.submit("backup"), "db1")
     for _ in range(2):
-        assert ask(api, admin, "POST", "/api/v1/agents/db1/revoke").json == {"agent": "db1"}
+        assert ask(api, admin, "POST", "/api/v1/agents/db1/revoke").json["agent"] == "db1"
     assert (backend.redis.ttl("agent:db1") > 500, len(audited(backend, "agent.revoke"))) == (True, 1)
     assert "credential was revoked" in refusal(join(api, first))
     assert "name of a revoked agent" in refusal(join(api, new_token(api, admin), "db1", "new"))

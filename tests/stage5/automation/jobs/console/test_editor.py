@@ -257,10 +257,10 @@ def test_a_preview_finds_what_saving_refuses(browser: Browser, backend: ConsoleB
         assert error.startswith(f"Line {line} ")
 
 
-def test_deleting_a_job_names_the_run_that_goes_on(browser: Browser, backend: ConsoleBackend) -> None:
+def test_deleting_a_job_names_the_run_that_it_cancels(browser: Browser, backend: ConsoleBackend) -> None:
     put(backend, "tidy", {**PLAIN, "schedule": {"cron": "@yearly"}})
     browser.post("/schedules/tidy/run")
-    assert "dts cancel tidy#1" in browser.followed(browser.post("/jobs/tidy/delete", revision="1")).text
+    assert "from tidy#1 on" in browser.followed(browser.post("/jobs/tidy/delete", revision="1")).text
 
 
 def test_a_removed_job_keeps_the_page_with_its_runs(browser: Browser, backend: ConsoleBackend) -> None:
