@@ -80,7 +80,7 @@ def ask_to_remove_secret(visit: PageRequest) -> Response:
     name = visit.path["name"][:200]
     result = StoreSecrets.on(visit.context.service).preview_remove_secret(name, False)
     if result is None:
-        return visit.then("/secrets", FlashMessage("secrets.gone", "note", {"name": name}))
+        raise Problem(NOT_FOUND, visit.words("secrets.gone", name=name))
     return visit.page("secret-removal.html", live=False, used=result)
 
 

@@ -23,6 +23,7 @@ MADE = (
     *("repairs.group.", "repairs.now-", "work.paused"),
     *("home.runs-missing-", "home.problems-", "home.failing-", "home.behind-", "home.failed-"),
     "bundle.action.",
+    "revocation.outcome.",
     *("audit.did.", "audit.one.", "audit.many.", "audit.why.", "download."),
     "files.all.",
     "files.why.",

@@ -231,7 +231,8 @@ def test_pausing_and_pruning_name_the_runs_that_have_retries_left(site: Site, cl
     schedule = "---\nscheduleId: left-s\ncron: '@yearly'\ntask: {content: 'false', retries: 99}\n"
     text = job("left-j", "false", "  retries: 99\n") + schedule
     post(site, "left", text)
-    client.run_job("left-j")
+    started = client.run_job("left-j")
+    until(lambda: (task := client.get(started.run_id)) and task.started_at, within=60)
     run_id = client.run_schedule("left-s")
     paused = post(site, "left", text + "paused: true\n").json()["warnings"]
     pruned = post(site, "left", job("left-other"), prune=True).json()["warnings"]
