@@ -27,8 +27,10 @@ def delete(visit: PageRequest) -> Response:
         removal = jobs.preview_delete_job(job_id, revision, is_admin)
         if "ask" in request.form and removal["answer"] == Answer.OK:
             owed = work["jobs"][0] if work["jobs"] else None
-            consequences = {"removal": removal, "owed": owed, "dropped": dropped_time_warnings(schedule)}
-            return visit.page("job-deletion.html", live=False, job=job, revision=revision, **consequences)
+            dropped = dropped_time_warnings(schedule)
+            return visit.page(
+                "job-deletion.html", live=False, job=job, revision=revision, removal=removal, owed=owed, dropped=dropped
+            )
         answer = Answer(removal["answer"])
         if answer is Answer.OK:
             answer = retry_once(lambda: jobs.delete_job(job_id, visit.by, revision, is_admin))

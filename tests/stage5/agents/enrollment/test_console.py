@@ -125,7 +125,8 @@ def test_the_buttons_of_a_machine_do_not_touch(
     page = log_in(chrome, api, admin)
     page.resize(1400)
     page.open("/agents")
-    boxes = "return [...document.querySelectorAll('td.buttons :is(button, .button)')].map((one) => one.getBoundingClientRect())"
+    buttons = "document.querySelectorAll('td.buttons :is(button, .button)')"
+    boxes = f"return [...{buttons}].map((one) => one.getBoundingClientRect())"
     # If the list of joined agents is slow, Revoke comes with the page's next update.
     until(lambda: len(page.run(boxes)) == 2)
     resume, revoke = page.run(boxes)

@@ -59,9 +59,7 @@ def test_runs_wait_in_order_for_the_rollback_and_name_the_run_before_them(flows:
     assert not flows.redis.keys("*:line")
 
 
-def test_a_retry_waits_and_goes_before_newer_runs(
-    flows: Flows, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_retry_waits_and_goes_before_newer_runs(flows: Flows, capsys: pytest.CaptureFixture[str]) -> None:
     put_ordered(flows, {"a": {}})
     first, *_ = (flows.run("release") for _ in range(3))
     flows.finish(f"{first}.a", ok=False)
