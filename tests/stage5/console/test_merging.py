@@ -14,8 +14,7 @@ from stage5_ops.console.merging import Conflict, merge
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
-from tests.stage5.automation.jobs.console.test_editor import text_of
-from tests.stage5.automation.jobs.console.test_filled_form import sent_by
+from tests.stage5.automation.jobs.console.sent_forms import sent_by, text_of
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
 
 EDIT = "/jobs/one/edit"

@@ -10,6 +10,7 @@ from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.jobs.console.editor import EXAMPLE
 from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put, start
+from tests.stage5.automation.jobs.console.sent_forms import text_of
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
 pytestmark = pytest.mark.long
@@ -20,11 +21,6 @@ HOOK = {"url": "https://example.org/hook/s3cret-path", "headers": {"Authorizatio
 @pytest.fixture(autouse=True)
 def _stage_5(backend: ConsoleBackend) -> None:
     allow_jobs(backend)
-
-
-def text_of(page: str) -> str:
-    (text,) = re.findall(r'<textarea name="text"[^>]*>\n(.*?)</textarea>', page, re.DOTALL)
-    return html.unescape(text)
 
 
 def findings(page: str) -> list[str]:

@@ -1,6 +1,5 @@
 """Edit offers the form for each job that it can hold, and YAML for the others."""
 
-import html
 import re
 from typing import Any, get_args
 
@@ -11,7 +10,8 @@ from common.features.schedules.schedule import Schedule
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.store import CalendarStore
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, put
-from tests.stage5.automation.jobs.console.test_editor import HOOK, stored, text_of
+from tests.stage5.automation.jobs.console.sent_forms import sent_by, text_of
+from tests.stage5.automation.jobs.console.test_editor import HOOK, stored
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 pytestmark = pytest.mark.long
@@ -31,19 +31,6 @@ RULES = {
     "from": "2026-10-25T01:30:00Z",
     "until": "2151-01-01T00:00:05Z",
 }
-
-
-def sent_by(page: str) -> dict[str, Any]:
-    """Return what a browser sends for the untouched form."""
-    (form,) = re.findall(r'class="card new-job".*?</form>', page, re.DOTALL)
-    fields = re.findall(r'<input[^>]* name="([^"]+)" value="([^"]*)"', form)
-    fields += [(name, "on") for name in re.findall(r'name="([^"]+)" checked', form)]
-    fields += re.findall(r'<textarea name="(\w+)"[^>]*>\n([^<]*)', form)
-    for name, options in re.findall(r'<select name="([^"]+)"(.*?)</select>', form, re.DOTALL):
-        fields.append(
-            (name, (re.findall('value="([^"]*)" selected', options) or re.findall('value="([^"]*)"', options))[0])
-        )
-    return {name: html.unescape(text).replace("\n", "\r\n") for name, text in fields}
 
 
 @pytest.mark.parametrize(

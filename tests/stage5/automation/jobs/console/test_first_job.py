@@ -14,8 +14,8 @@ from stage5_ops.agents.users.executors import with_note
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from tests.common.executors.conftest import Attempt, context, process_groups
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put, start
-from tests.stage5.automation.jobs.console.test_editor import findings, stored, text_of
-from tests.stage5.automation.jobs.console.test_filled_form import sent_by
+from tests.stage5.automation.jobs.console.sent_forms import sent_by, text_of
+from tests.stage5.automation.jobs.console.test_editor import findings, stored
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
 __all__ = ["context", "process_groups"]

@@ -7,7 +7,8 @@ import pytest
 
 from stage5_ops.automation.jobs.console.editing.proposed_id import proposed_id
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, allow_jobs, put
-from tests.stage5.automation.jobs.console.test_editor import findings, stored, text_of
+from tests.stage5.automation.jobs.console.sent_forms import text_of
+from tests.stage5.automation.jobs.console.test_editor import findings, stored
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 pytestmark = pytest.mark.long

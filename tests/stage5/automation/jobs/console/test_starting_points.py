@@ -10,8 +10,8 @@ from common.text.error_line import error_line
 from stage5_ops.automation.jobs.console.editing.starting_points import first_texts
 from stage5_ops.automation.jobs.model import Job
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
-from tests.stage5.automation.jobs.console.test_editor import HOOK, findings, stored, text_of
-from tests.stage5.automation.jobs.console.test_filled_form import sent_by
+from tests.stage5.automation.jobs.console.sent_forms import sent_by, text_of
+from tests.stage5.automation.jobs.console.test_editor import HOOK, findings, stored
 from tests.stage5.console.conftest import Browser, ConsoleBackend
 
 pytestmark = pytest.mark.long
