@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Self
 
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.periods import type_of_label
+from dts_client.param_texts import as_text
 
 DATE = re.compile(r"\d{4}-\d\d-\d\d")
 

@@ -15,11 +15,11 @@ from common.features.stage5.flows.references import ITEM, Condition, Reference, 
 from common.features.stage5.flows.steps import JobOnEach, KeptRevision, ReusedRun
 from common.features.stage5.jobs.job_run import MayBeRun
 from common.features.stage5.jobs.parameter_names import check_names, variable_of
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.upgrades.versions import STEPS, UNDOES, HasOwnFields
 from common.features.workflows.rollouts import AtOnce, Reached, check_at_once
 from common.text.phrases import Phrase, phrase
 from dts_client.list_params import MAX_PARAMS, argument_of, is_element
+from dts_client.param_texts import as_text
 
 MAX_TASKS = 1000
 MAX_ITEMS = 10_000

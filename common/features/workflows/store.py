@@ -61,6 +61,10 @@ MEMBER_FIELDS = (
     *("error", "reason", "exitCode", "expiresAt", "approval", "warnings", "title", "held", "child", "outputBytes"),
     *("errorIds", "behind", "parkedIn", "name", "job", "undoes", "earlierStart", "earlierStatus", *PROGRESS_FIELDS),
 )
+"""The fields of its tasks that a workflow shows."""
+ALL_FIELDS = 256 * 1_048_576
+"""The most characters in the tasks of a new workflow. Redis serves nobody else while one script creates them."""
+OUTLINES_AT_ONCE = 1000
 
 
 class DryRetry(NamedTuple):
@@ -72,12 +76,6 @@ class DryRetry(NamedTuple):
     """The tasks that would wait again, also if a hook then refuses the retry."""
     afresh: list[str]
     """Those of them whose work a rollback or clean-up has undone, and the steps after these."""
-
-
-"""The fields of its tasks that a workflow shows."""
-ALL_FIELDS = 256 * 1_048_576
-"""The most characters in the tasks of a new workflow. Redis serves nobody else while one script creates them."""
-OUTLINES_AT_ONCE = 1000
 
 
 class TaskOutline(NamedTuple):

@@ -17,8 +17,8 @@ from common.executors.directory import FREE_PREFIX, remove_directory
 from common.executors.failures import machine_failure
 from common.features.admission.variable_mistakes import return_warning
 from common.features.stage5.jobs.parameter_names import variable_of
-from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import in_sequence
+from dts_client.param_texts import as_text
 from stage5_ops.agents.secrets.files import Owner
 from stage5_ops.agents.values.large_values import LargeValues, refusal_of_variables
 from stage5_ops.agents.values.return_file import read_return

@@ -13,11 +13,11 @@ from common.domain.task_limits import CALL
 from common.features.admission.mistake import Mistake, Path
 from common.features.stage5.flows.references import ITEM, Condition, Reference
 from common.features.stage5.http_call import check_parameters
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import ValueType, check_use
 from common.text.phrases import phrase
 from common.text.syntax.word_lists import runs_next_word, shell_script_indexes, split_script
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.values import Parameters, message_of, undeclared

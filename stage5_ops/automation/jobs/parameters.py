@@ -18,7 +18,7 @@ from pydantic.alias_generators import to_camel
 from common.domain.parsing.names import LabelName, LabelValue
 from common.domain.parsing.validation import DOCUMENT_CONFIG
 from common.domain.task_limits import JSON_TYPES
-from common.features.stage5.jobs.parameter_values import Value, as_text, typed_value
+from common.features.stage5.jobs.parameter_values import Value, typed_value
 from common.features.stage5.jobs.period_spellings import period_advice
 from common.features.stage5.jobs.periods import (
     LABELS,
@@ -32,6 +32,7 @@ from common.features.stage5.jobs.periods import (
 )
 from common.text.decoding import is_unicode
 from common.text.phrases import Phrase, phrase
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.patterns import MAX_PATTERN, anchored, check_pattern, longest_text, matches
 
 DEFAULT_LENGTH, MAX_LENGTH = 10_000, 30_000

@@ -16,11 +16,11 @@ from common.features.schedules.timetable import load_zone
 from common.features.stage5.fields import shortest
 from common.features.stage5.files import nearest_files
 from common.features.stage5.jobs.job_run import JobRun
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.trust import ANY, FROM_TRUSTED, Trust
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
 from common.text.phrases import phrase
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job, JobWorkflowTask

@@ -6,9 +6,10 @@ from difflib import get_close_matches
 from typing import Any
 
 from common.features.stage5.jobs.parameter_names import variable_of as variable_of  # noqa: PLC0414
-from common.features.stage5.jobs.parameter_values import Value, as_text, list_warning, read_value
+from common.features.stage5.jobs.parameter_values import Value, list_warning, read_value
 from common.features.stage5.jobs.periods import real_period
 from common.text.phrases import Phrase, phrase
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.parameters import EMPTY, Parameter, shown
 

@@ -12,7 +12,6 @@ from common.domain.ids import name_of
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify, NotifyValue, secret_of
 from common.features.queries.hold import last_hold_began
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.run_warnings import (
     ALLOWED_FAILURE,
     CLEAN_UP_SKIPPED,
@@ -34,6 +33,7 @@ from common.store.clock import CLOCK_JUMP_THRESHOLD
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds, to_seconds_or_zero
+from dts_client.param_texts import as_text
 from dts_client.run_names import RunName
 from dts_client.status import warning_documents
 from stage5_ops.automation.descendants.family_store import ancestors_of

@@ -4,8 +4,9 @@ import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, NotRequired, TypedDict
 
-from common.features.stage5.jobs.parameter_values import Value, as_text
+from common.features.stage5.jobs.parameter_values import Value
 from common.text.phrases import phrase
+from dts_client.param_texts import as_text
 
 MOST_OPEN = 1000
 """How much open work of one job an answer has."""

@@ -5,8 +5,8 @@ import shlex
 from typing import Literal, NamedTuple
 
 from common.domain.errors import AlreadyDone
-from common.features.stage5.jobs.parameter_values import as_text
 from common.text.phrases import id_of, phrase, values_of
+from dts_client.param_texts import as_text
 
 State = Literal["done", "running", "partial", "closed", "unknown", "forgotten", "input"]
 """`partial`: a failed workflow has done some of its steps. `unknown` and `forgotten`: the work may be done.

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 import click
 from pydantic import ValidationError
 
-from common.features.stage5.jobs.parameter_values import Value, as_text, list_warning
+from common.features.stage5.jobs.parameter_values import Value, list_warning
+from dts_client.param_texts import as_text
 from dts_tools.output.console import Cell, one_line, print_note
 from stage5_ops.automation.jobs.cli.views import about_job, takes
 from stage5_ops.automation.jobs.documents import JobDocument

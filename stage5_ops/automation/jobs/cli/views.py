@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from common.features.schedules.summary import timeouts_of
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.revisions import commit_text
+from dts_client.param_texts import as_text
 from dts_tools.cli.views.effective import timeouts_text, zone_text
 from dts_tools.cli.views.task import state_cell
 from dts_tools.cli.views.times import ago, format_duration

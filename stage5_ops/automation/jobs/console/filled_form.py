@@ -7,8 +7,8 @@ from typing import Any
 
 from common.domain.errors import InvalidJob
 from common.features.queries.overview import AGENT_LABEL
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.periods import WORDS
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.console.draft import NEW
 from stage5_ops.automation.jobs.console.editing.times import DEFAULTS, texts_of_times
 from stage5_ops.automation.jobs.console.editing.url_call import texts_of_call

@@ -6,9 +6,10 @@ from datetime import UTC, datetime
 
 from werkzeug.datastructures import MultiDict
 
-from common.features.stage5.jobs.parameter_values import Value, as_text, lines_of, list_warning
+from common.features.stage5.jobs.parameter_values import Value, lines_of, list_warning
 from common.features.stage5.jobs.periods import PERIOD_TYPES, WORDS, Shift, label_at, shift_of
 from common.text.decoding import with_unix_lines
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.documents import AllowedAgent, JobParameters
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.base.runs import RunRef

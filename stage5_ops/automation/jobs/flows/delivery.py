@@ -9,11 +9,11 @@ from common.domain.task_limits import CALL
 from common.features.stage5.fields import PARAM_FILES
 from common.features.stage5.flows.references import BadValue
 from common.features.stage5.jobs.parameter_names import variable_of
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.upgrades.versions import ENCODED, HTTP
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
+from dts_client.param_texts import as_text
 from dts_client.step_marks import encoded_with
 from stage5_ops.automation.jobs.flows.store import returned_size, returned_texts
 

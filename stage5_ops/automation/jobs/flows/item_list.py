@@ -15,7 +15,6 @@ from common.features.admission.work import Way
 from common.features.stage5.flows.budget import check_budget, with_reserve
 from common.features.stage5.flows.references import ITEM, BadValue, Reference, reference_in
 from common.features.stage5.flows.steps import JOB, StepPlan
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.step_spec import MAX_ITEMS
 from common.features.workflows.store import StoredWorkflow
@@ -23,6 +22,7 @@ from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from common.transports.redis.fields import names_of
+from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.flows.binding import Binder, fields_of
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice
 from stage5_ops.automation.jobs.flows.steps import Step, Wait

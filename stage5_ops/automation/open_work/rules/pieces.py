@@ -6,10 +6,10 @@ from dataclasses import dataclass, replace
 from typing import Any, Self
 
 from common.features.schedules.timing import format_time
-from common.features.stage5.jobs.parameter_values import as_text
 from common.features.stage5.jobs.periods import type_of_label
 from common.text.formatting import compact_json
 from common.text.timestamps import from_seconds
+from dts_client.param_texts import as_text
 from stage5_ops.automation.open_work.rules.periods import (
     DayCount,
     dates_among,

@@ -12,8 +12,8 @@ from zoneinfo import ZoneInfo, available_timezones
 from common.domain.errors import DtsError, InvalidSchedule, InvalidTask
 from common.features.schedules.cron_syntax import LONGEST
 from common.features.schedules.quartz import from_quartz, from_spring
-from common.features.stage5.jobs.parameter_values import as_text
 from common.text.decoding import trimmed
+from dts_client.param_texts import as_text
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.page_request import PageRequest

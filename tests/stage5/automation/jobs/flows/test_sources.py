@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from common.features.stage5.jobs.parameter_values import as_text, typed_value
+from common.features.stage5.jobs.parameter_values import typed_value
+from dts_client.param_texts import as_text
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from stage5_ops.automation.jobs.hook import Hook

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from common.domain.attempt import Attempt
-from common.features.stage5.jobs.parameter_values import as_text
 from common.store.assign import Assignment
 from common.store.leases import Leases
+from dts_client.param_texts import as_text
 from dts_tools.doctor.history.checker import CheckSettings
 from dts_tools.doctor.history.store_scan import RecordPaths, check_all_histories
 from tests.stage5.automation.jobs.conftest import DAY, REPORT
