@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import InvalidTask
+from common.domain.result import Reason, failure
 from common.features.schedules.runs import BACKFILL
 from common.features.schedules.schedule import Schedule
 from tests.stage5.automation.jobs.flows.stepped import ANN, workflow
@@ -165,9 +166,10 @@ def test_adding_or_removing_a_parameter_with_a_default_keeps_the_work(nights: Ni
 def test_a_removed_job_whose_last_run_counts_leaves_no_work(nights: Nights) -> None:
     nights.nightly("pay")
     nights.fail("pay", MONDAY)
-    unfinished = nights.fire("pay", TUESDAY)
+    running = nights.backend.run(nights.fire("pay", TUESDAY))
     nights.jobs.delete_job("pay", ANN, admin=True)
-    nights.finish(unfinished, ok=False)
+    nights.backend.ends(running, failure(Reason.EXIT_CODE, "exit code 1", exit_code=1))
+    nights.settle()
     assert nights.undone() == []
     assert nights.redis.keys("work*") == []
 
