@@ -140,7 +140,7 @@ class Edited(Watched):
         for key in sorted(self.first.schedules.keys() - {OWN}):
             self.system.remove_schedule(key)
         for setup in reversed(jobs):
-            self.system.remove_job(setup.job_id)
+            self.machines.remove_job(setup.job_id)
         self.are_removed = True
         self.pass_hours(self.random.choice((0, 1, self.some_hours())))
         self.are_removed = False
@@ -160,7 +160,7 @@ class Edited(Watched):
         for key in separate:
             self.system.remove_schedule(key)
         for follower in followers:
-            self.system.remove_job(follower.job_id)
+            self.machines.remove_job(follower.job_id)
         # The old release has accepted times that summer time moves across midnight.
         while problem := self.put_job(setup, formerly=old.job_id):
             assert "summer time" in problem, problem

@@ -82,6 +82,13 @@ class Machines:
             self._write(task, task.line, outcome)
         return True
 
+    def remove_job(self, job_id: str) -> None:
+        """Remove a job, and note the runs that this cancels because they have not begun."""
+        self.system.remove_job(job_id)
+        for task_id in list(self.tasks):
+            if self.system.is_cancelled(task_id):
+                self.end(task_id, "cancelled")
+
     def _report(self, task: Task, outcome: Outcome) -> None:
         task_id = task.command["task_id"]
         if outcome == "done":

@@ -206,6 +206,10 @@ class System:
     def remove_job(self, job_id: str) -> None:
         assert self.cluster.jobs.delete_job(job_id, ROOT, admin=True) is Answer.OK
 
+    def is_cancelled(self, task_id: str) -> bool:
+        task = self.cluster.store.get(task_id)
+        return task is not None and task.status == "CANCELLED"
+
     def remove_schedule(self, schedule_id: str) -> None:
         assert self._service.delete_schedule(schedule_id, ANN) is Answer.OK
 
