@@ -222,6 +222,16 @@ class RunReader:
                         del well[job]
         return [job for job in job_ids if job not in well]
 
+    def suspect_schedules(self, schedule_ids: Sequence[str]) -> list[str]:
+        """Leave out the own schedules of jobs that have no result, or whose newest run succeeded.
+
+        Those with a problem stay, as do all schedules that are not part of a job.
+        """
+        found: list[str] = []
+        for batch in batches(schedule_ids, BATCH):
+            found += read_json(self._store, "suspect_schedules", " ".join(batch))
+        return found
+
     def _of_jobs(self, job_ids: Sequence[str], query: RunQuery) -> dict[str, RunPage]:
         live = self._in_redis(job_ids, query)
         with suppress(ArchiveUnavailable):

@@ -89,8 +89,9 @@ def find_failing(store: TaskStore, projects: frozenset[str] | None) -> list[Fail
 
 
 def read_schedule_results(store: TaskStore, projects: frozenset[str] | None) -> list[ScheduleResult]:
-    """Return all schedules of these projects, or of all. Raises Unavailable."""
-    schedules = list(filter(None, store.schedules(Names(store, projects).listed(store.keys.schedules, "zset"))))
+    """Return the schedules of these projects, or of all, except for the clearly healthy ones. Raises Unavailable."""
+    all_ids = Names(store, projects).listed(store.keys.schedules, "zset")
+    schedules = list(filter(None, store.schedules(RunReader(store).suspect_schedules(all_ids))))
     results = store.last_results([schedule.fields for schedule in schedules])
     return list(map(ScheduleResult, schedules, results, strict=True))
 
@@ -105,22 +106,22 @@ def last_failures(
     names = Names(store, projects)
     results = dict(_results_of_schedules(store, schedules, names))
     found = []
-    own_schedules = {}
     for schedule, _ in schedules:
-        if schedule.owned_by_job:
-            own_schedules[schedule.schedule_id] = schedule
-        else:
+        if not schedule.owned_by_job:
             last = results.get(schedule.schedule_id, _Result())
             record = Record.decode(schedule.fields.get(RECORD, ""))
             found.append(_failure(Series.of_schedule(schedule), MAIN, last, record, names))
 
     reader = RunReader(store, projects)
-    of_own_schedule = {name: result for name, result in results.items() if result.failure and name in own_schedules}
+    of_own_schedule = {
+        name: result for name, result in results.items() if result.failure and result.failure.series.is_job
+    }
     all_ids = JobStore(store).ids(projects)
     jobs = read_jobs(store, all_ids, text_field(RECORD), text_field(FAILING), strict=False)
     records = {job_id: _records(store, job_id, job) for job_id, job in zip(all_ids, jobs, strict=True)}
     recorded = (job_id for job_id, own in records.items() if any(record.failures for record in own.values()))
     job_ids = sorted({*reader.suspects(all_ids), *of_own_schedule, *recorded})
+    own_schedules = {own.schedule_id: own for own in store.schedules(job_ids) if own and own.owned_by_job}
     for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=True), strict=True):
         series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
         own = records.get(job_id, {})
@@ -256,7 +257,8 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
         return False
     with suppress(CorruptTask):
         if run.ref.kind == "task":
-            task = store.get(run.ref.id)
+            # The id of a step has a dot, so most tasks need not be read.
+            task = store.get(run.ref.id) if "." in run.ref.id else None
             return not (task and task.workflow)
         (workflow,) = store.workflows([run.ref.id])
         return not (workflow and workflow.parent)

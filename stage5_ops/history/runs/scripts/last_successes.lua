@@ -5,15 +5,6 @@ local Shared = require 'shared'
 -- The ids are separated by spaces.
 local job_ids = ARGV[3]
 
-local function succeeded(name)
-  if string.sub(name, 1, 5) == 'task:' then
-    return hmget(space .. name, 'status') == 'SUCCESS'
-  end
-  local run = Shared.read_run(name, 'ended')
-  local status = run and #run.tasks == 1 and unpack(run.tasks[1])
-  return status == 'SUCCESS'
-end
-
 local function last_success(id)
   local job = space .. 'job:' .. id
   local trouble, missed = Shared.schedule_state(id)
@@ -25,7 +16,7 @@ local function last_success(id)
   if not name then
     return purged ~= 'FAILED' and 0
   end
-  return succeeded(name) and tonumber(redis.call('ZSCORE', job .. ':runs', name)) or false
+  return Shared.succeeded(name) and tonumber(redis.call('ZSCORE', job .. ':runs', name)) or false
 end
 
 local found = {}

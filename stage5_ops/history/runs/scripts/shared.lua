@@ -70,6 +70,16 @@ local function read_run(name, detail)
   return run.tasks[1] and run
 end
 
+-- Returns whether a task, or each step of a workflow, has succeeded.
+local function succeeded(name)
+  if string.sub(name, 1, 5) == 'task:' then
+    return hmget(space .. name, 'status') == 'SUCCESS'
+  end
+  local run = read_run(name, 'ended')
+  local status = run and #run.tasks == 1 and unpack(run.tasks[1])
+  return status == 'SUCCESS'
+end
+
 -- Returns why a job's own schedule can't start runs, or ''; and its last time if that was missed.
 local function schedule_state(id)
   local key, time = space .. 'schedule:' .. id, nil
@@ -94,4 +104,5 @@ local function is_visible(projects, name)
   return projects == '*' or among(projects, ProjectIndexes.indexed_under(space .. name))
 end
 
-return { read_run = read_run, schedule_state = schedule_state, among = among, is_visible = is_visible }
+return { read_run = read_run, succeeded = succeeded, schedule_state = schedule_state,
+  among = among, is_visible = is_visible }
