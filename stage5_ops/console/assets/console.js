@@ -100,7 +100,9 @@ const say = (how) => {
 // Until the answer to a form arrives, the old page is still open. If the live update changed its address or reloaded it,
 // the browser would drop that answer.
 const submissions = [];
-const awaitsAnswer = () => submissions.some((event) => !event.defaultPrevented);
+// After a download the page stays, and no event reports that the file has arrived. So it is awaited only briefly.
+const isDownloaded = ({ submitter, timeStamp }) => submitter?.hasAttribute("data-download") && performance.now() - timeStamp > SLOW;
+const awaitsAnswer = () => submissions.some((event) => !event.defaultPrevented && !isDownloaded(event));
 const reloadPage = () => {
   if (!awaitsAnswer()) location.reload();
 };

@@ -4,12 +4,15 @@ import re
 from pathlib import Path
 
 import pytest
+from selenium.webdriver import Chrome
 
 from common.features.schedules.schedule import Schedule
+from dts_tools.lab.until import until
 from stage5_ops.automation.pauses.operations import StorePauses
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, put
 from tests.stage5.automation.jobs.console.test_search import NOTIFY
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.page import PATIENCE, Page
 
 pytestmark = pytest.mark.long
 
@@ -56,3 +59,21 @@ def test_the_file_says_what_it_lacks(browser: Browser, backend: ConsoleBackend) 
         assert note in text
     assert "Nothing was downloaded" in browser.followed(browser.post("/jobs/download", schedule="gone")).text
     assert "Select at least one job." in browser.followed(browser.post("/jobs/download")).text
+
+
+def test_after_a_download_an_ended_session_leads_to_the_login(
+    chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend, tmp_path: Path
+) -> None:
+    put(backend, "dump", PLAIN | {"schedule": {"every": "1h"}})
+    page = Page(chrome, make_api())
+    chrome.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path)})
+    page.open("/jobs")
+    page.click("[type=checkbox][name=schedule]")
+    page.click("#download")
+    until((tmp_path / "jobs.yaml").exists, PATIENCE, what="the file")
+
+    chrome.delete_all_cookies()
+    # A tab that was hidden opens a new connection.
+    page.run("document.dispatchEvent(new Event('visibilitychange'))")
+
+    page.shows("h1", "Log in")
