@@ -70,12 +70,7 @@ def _check(store: TaskStore, job_id: str, writer: Writer) -> list[BrokenReferenc
 def _cancel_waiting_runs(store: TaskStore, job_id: str, by: str) -> None:
     """The newest run is cancelled first, so that no waiting run gets the turn of a cancelled one."""
     waiting, _ = _unfinished_runs(store, job_id)
-    for run in waiting:
-        if run.ref.kind == "task":
-            store.cancel([run.ref.id], by)
-        else:
-            # Only a run that is being retried may have left something to clean up.
-            store.cancel_workflow(run.ref.id, by, "always" if run.retried else "")
+    JobStore(store).cancel_unstarted([run.ref for run in waiting], by)
 
 
 def _unfinished_runs(store: TaskStore, job_id: str) -> tuple[Sequence[Run], Sequence[Run]]:

@@ -27,6 +27,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.operations import PATH, StoreJobs
 from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.run_routes import RUN_ROUTES
+from stage5_ops.automation.jobs.unfinished import actual_removal
 from stage5_ops.automation.jobs.values import params_schema
 
 
@@ -86,6 +87,8 @@ def delete_job(context: Context, request: Request) -> Reply:
     removal = jobs.preview_delete_job(job_id, seen, admin=request.admin)
     if not request.query.dry_run:
         answer = retry_once(lambda: jobs.delete_job(job_id, request.actor, seen, admin=request.admin))
+        if answer is Answer.OK:
+            removal = actual_removal(jobs, job_id, removal)
     elif removal["refusal"]:
         raise InvalidJob(removal["refusal"])
     else:

@@ -5,13 +5,17 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import groupby
+from operator import attrgetter
 from typing import Any
 
+from common.domain.batches import batches
 from common.domain.errors import InvalidJob, NeedsAdmin
 from common.domain.status import Answer
 from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.durations import parse_duration
@@ -25,6 +29,7 @@ from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.own_schedule import UNSCHEDULED, schedule_args, timetable, why_id_is_taken
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.base.job_keys import JobKeys
+from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.jobs import JobHash, read_followers, read_jobs
 from stage5_ops.base.store.schedules import PAUSE_FIELDS, read_schedules
 
@@ -177,6 +182,16 @@ class JobStore:
     def delete(self, job_id: str, writer: Writer, *, dry_run: bool = False) -> Answer:
         """Delete only the definition; see removal.py. Returns OK, NOT_FOUND or CONFLICT. Raises NeedsAdmin."""
         return _permitted(self._call("delete_job", job_id, writer, [int(dry_run)]), job_id)
+
+    def cancel_unstarted(self, runs: Sequence[RunRef], by: str) -> None:
+        """Cancel these runs in their order. A run is left alone if any of its tasks has started by then."""
+        keys = self._store.keys
+        cancel_keys = [keys.pending, keys.delayed, keys.agent(""), keys.cancelling]
+        for kind, of_kind in groupby(runs, attrgetter("kind")):
+            # One workflow can have thousands of tasks.
+            for batch in batches(list(of_kind), SCRIPT_BATCH_SIZE if kind == "task" else 1):
+                members = [run.member for run in batch]
+                self._scripts.call("cancel_unstarted", by, cancel_keys, [keys.control_prefix, *members])
 
     def followers(self, job_id: str) -> list[str]:
         """Return the jobs that name this one in `after`, sorted."""

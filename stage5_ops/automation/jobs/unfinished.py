@@ -3,10 +3,27 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from common.domain.errors import DtsError
 from common.features.schedules.unfinished import schedule_stop_warnings, unfinished_warnings
 from common.text.phrases import phrase
+from stage5_ops.automation.jobs.documents import JobRemoval
+from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.open_work.model import OpenWork, OpenWorkList
-from stage5_ops.base.runs import Run
+from stage5_ops.base.runs import Run, RunRef
+
+
+def actual_removal(jobs: StoreJobs, job_id: str, preview: JobRemoval) -> JobRemoval:
+    """Correct the preview of a removal once the job is deleted, because a waiting run may have started in between."""
+    if not preview["cancelledRuns"]:
+        return preview
+    try:
+        continuing = jobs.preview_delete_job(job_id)["continuingRuns"]
+    except DtsError:
+        # The job is deleted, so the request must not fail any more.
+        return preview
+    started = {RunRef.of(run) for run in continuing}
+    cancelled = [run for run in preview["cancelledRuns"] if RunRef.of(run) not in started]
+    return {**preview, "cancelledRuns": cancelled, "continuingRuns": continuing}
 
 
 def job_stop_warnings(job_id: str, removal: Mapping[str, Any], schedule: Mapping[str, Any] | None) -> list[str]:

@@ -7,7 +7,12 @@ from common.domain.status import Answer
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.editor import sent_revision
 from stage5_ops.automation.jobs.console.lookup import find_job, jobs_of, unknown
-from stage5_ops.automation.jobs.unfinished import dropped_time_warnings, job_stop_warnings, lost_work_warnings
+from stage5_ops.automation.jobs.unfinished import (
+    actual_removal,
+    dropped_time_warnings,
+    job_stop_warnings,
+    lost_work_warnings,
+)
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest
@@ -41,5 +46,6 @@ def delete(visit: PageRequest) -> Response:
         raise unknown(job_id)
     if not answer.done:
         return visit.then(f"/jobs/{job_id}/definition", FlashMessage("jobs.not-deleted", "note"))
+    removal = actual_removal(jobs, job_id, removal)
     warnings = visit.warnings(lost_work_warnings(work) + job_stop_warnings(job_id, removal, schedule))
     return visit.then("/jobs", FlashMessage("jobs.deleted", values={"id": job_id}), *warnings)

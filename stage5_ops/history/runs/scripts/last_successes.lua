@@ -1,6 +1,6 @@
 -- last_successes: finds the jobs that are clearly healthy, so that few have to be read in full. Writes nothing.
 -- Returns JSON, per job: the score (ms) of its newest run, which succeeded; 0: Redis has no run; false: it may be failing
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.history.runs.scripts.shared'
 
 -- The ids are separated by spaces.
 local job_ids = ARGV[3]

@@ -5,7 +5,7 @@
 --         A run has `run` (its name in the index), fields like those of its hash, and `tasks`: the different
 --         states of its tasks; a workflow may have `warnedTasks`: {name, warnings} of each.
 --         A deleted run follows if it is the only one that is known to have ended.
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.history.runs.scripts.shared'
 local Status = require 'lib.status'
 
 -- It returns `count` runs of each job, and begins after the run with this time (ms) and name, unless they are ''.

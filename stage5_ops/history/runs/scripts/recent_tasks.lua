@@ -3,7 +3,7 @@
 --         the step that started its workflow}. The agent of a step of `onEach` with a child run is its machine.
 --         A step counts as RUNNING while a task of its child run does.
 local ProjectLists = require 'stage5_ops.automation.projects.scripts.project_lists'
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.history.runs.scripts.shared'
 local Status = require 'lib.status'
 
 -- The tasks got the status at `since_ms` or later. `project` is '*' for all.

@@ -1,6 +1,6 @@
 -- suspect_schedules: leaves out the jobs' own schedules that are clearly healthy, so that few have to be read in full.
 -- Writes nothing. Returns JSON: the ids of the others
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.history.runs.scripts.shared'
 
 -- The ids are separated by spaces.
 local schedule_ids = ARGV[3]

@@ -1,6 +1,6 @@
 -- timeline_runs: returns the newest run in each period of a job or a schedule. Writes nothing.
 -- Returns JSON: the runs as in read_runs.lua, each with its `agents`
-local Shared = require 'shared'
+local Shared = require 'stage5_ops.history.runs.scripts.shared'
 local Time = require 'lib.time'
 
 -- `owner_kind` is 'job' or 'schedule'. Times are in ms, `projects` is as for `among`, and runs are like `task:<id>`.
