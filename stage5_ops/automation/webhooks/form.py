@@ -22,13 +22,19 @@ def texts_of_hook(hook: Mapping[str, Any]) -> dict[str, str]:
     return texts
 
 
+def sent_texts(form: Mapping[str, str]) -> dict[str, str]:
+    """Return the texts of a sent form, under the names that `texts_of_hook` uses."""
+    names = ["secret", "events", "only", *(name for name in form if name.startswith(POINTER))]
+    return {name: with_unix_lines(form.get(name, "")) for name in names}
+
+
 def hook_of_texts(
     sent: Mapping[str, str], stored: Mapping[str, Any], parameters: Iterable[str], words: Catalogue
 ) -> dict[str, Any]:
     """Return the hook without its secret. The job's model then checks it. Raises InvalidField."""
     pointers = {name: sent.get(POINTER + name, "").strip() for name in parameters}
     events = [event.strip() for event in re.split("[,，]", sent.get("events", ""))]
-    conditions = with_unix_lines(sent.get("only", ""))
+    conditions = sent.get("only", "")
     # Lines can't express every value, like one that ends with a space. So untouched conditions stay as they are.
     is_untouched = conditions == _conditions_text(stored.get("only", {}))
     hook = {

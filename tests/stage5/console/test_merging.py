@@ -1,7 +1,5 @@
 """When two people edit the same thing, both changes are kept, unless they are in the same field."""
 
-import html
-import re
 from pathlib import Path
 from typing import Any
 
@@ -14,22 +12,11 @@ from stage5_ops.console.merging import Conflict, merge
 from stage5_ops.system.projects.operations import StoreProjects
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.automation.jobs.console.sample_jobs import PLAIN, RELEASE, REPORT, allow_jobs, put
-from tests.stage5.automation.jobs.console.sent_forms import sent_by, text_of
-from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, PageResponse, Tokens
+from tests.stage5.automation.jobs.console.sent_forms import conflicts_in, seen_in, sent_by, text_of
+from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
 EDIT = "/jobs/one/edit"
 NIGHTLY: dict[str, Any] = {"cron": "0 3 * * *", "task": {"content": "./pay"}}
-
-
-def seen_in(page: PageResponse) -> str:
-    return html.unescape(re.findall('name="seen" value="([^"]*)"', page.text)[0])
-
-
-def conflicts_in(page: PageResponse) -> list[str]:
-    """Return the field, their value and the user's value of each conflict."""
-    assert page.status == 412
-    (table,) = re.findall('class="conflicts".*?</table>', page.text, re.DOTALL)
-    return re.findall('class="text">([^<]*)', table)
 
 
 def job(backend: ConsoleBackend) -> Any:
@@ -124,6 +111,24 @@ def test_a_schedule_shows_the_same_field_and_stays_paused(browser: Browser, back
     browser.post("/schedules/new", **sent_by(shown.text))
     found: Any = backend.service.schedule("pay")
     assert (found["cron"], found["task"]["content"], found["paused"]) == ("0 4 * * *", "./bobs", True)
+
+
+@pytest.mark.long
+def test_a_command_conflicts_with_the_job_that_has_replaced_it(browser: Browser, backend: ConsoleBackend) -> None:
+    put(backend, "one", PLAIN)
+    backend.service.put_schedule("pay", Schedule.of(NIGHTLY), "ann")
+    opened = sent_by(browser.get("/schedules/pay/edit").text)
+    backend.service.put_schedule("pay", Schedule.of({"cron": "0 3 * * *", "job": "one"}), "bob")
+
+    assert browser.post("/schedules/new", **opened | {"time": "04:00"}).status == 303
+    found: Any = backend.service.schedule("pay")
+    assert (found["cron"], found["job"]) == ("0 4 * * *", "one")
+
+    shown = browser.post("/schedules/new", **opened | {"content": "./pay --eu"})
+    assert conflicts_in(shown)[:2] == ["task", "job: one"]
+    browser.post("/schedules/new", **sent_by(shown.text))
+    found = backend.service.schedule("pay")
+    assert (found["cron"], found["task"]["content"], found.get("job")) == ("0 4 * * *", "./pay --eu", None)
 
 
 @pytest.mark.long

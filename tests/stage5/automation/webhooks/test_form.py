@@ -1,5 +1,6 @@
 """An admin adds, changes and removes a job's hook in the console."""
 
+import json
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -15,6 +16,7 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from tests.stage4.api.conftest import ApiClient
 from tests.stage5.access.secrets.conftest import Manager
 from tests.stage5.automation.jobs.conftest import put
+from tests.stage5.automation.jobs.console.sent_forms import conflicts_in, seen_in
 from tests.stage5.automation.webhooks.conftest import HOOK, change, push
 from tests.stage5.console.conftest import Browser, ConsoleApp
 from tests.stage5.console.page import Page
@@ -31,7 +33,8 @@ def console(api: ApiClient, backend: Manager) -> Iterator[ConsoleApp]:
 
 
 def hook_of(backend: Manager, job_id: str) -> Any:
-    return (StoreJobs.on(backend.service).job(job_id) or {}).get("hook")
+    job: Any = StoreJobs.on(backend.service).job(job_id)
+    return job.get("hook")
 
 
 def secret_names(backend: Manager) -> list[str]:
@@ -39,7 +42,7 @@ def secret_names(backend: Manager) -> list[str]:
 
 
 def shown_revision(browser: Browser, job_id: str) -> str:
-    return str(re.findall('value="([0-9]+)" data-seen', browser.get(f"/jobs/{job_id}/hook").text)[0])
+    return str(re.findall('name="revision" value="([0-9]+)"', browser.get(f"/jobs/{job_id}/hook").text)[0])
 
 
 @pytest.mark.long
@@ -90,6 +93,50 @@ def test_a_form_changes_only_the_hook_that_it_has_shown(console: ConsoleApp, api
     assert hook_of(backend, "build") == HOOK | {"events": ["push", "release"]}
     browser.post("/jobs/build/hook", revision=shown_revision(browser, "build"), remove="1")
     assert (hook_of(backend, "build"), secret_names(backend)) == (None, ["build-hook"])
+
+
+def opened_form(browser: Browser, job_id: str) -> dict[str, Any]:
+    """Return what a browser sends for the untouched form."""
+    seen = seen_in(browser.get(f"/jobs/{job_id}/hook"))
+    return {**json.loads(seen), "seen": seen, "revision": shown_revision(browser, job_id)}
+
+
+def test_changes_of_different_fields_are_both_kept(console: ConsoleApp, api: ApiClient, backend: Manager) -> None:
+    browser = console.browser()
+    mine = opened_form(browser, "build") | {"pointer-commit": "/head"}
+    change(api, events=["release"])
+    assert browser.post("/jobs/build/hook", **mine, remove="1").status == 412
+    assert browser.post("/jobs/build/hook", **mine).status == 303
+    assert hook_of(backend, "build") == HOOK | {"events": ["release"], "params": {"commit": "/head"}}
+
+
+def test_a_conflict_keeps_what_was_typed(console: ConsoleApp, api: ApiClient) -> None:
+    browser = console.browser()
+    mine = opened_form(browser, "build") | {"events": "tag"}
+    change(api, events=["release"])
+    shown = browser.post("/jobs/build/hook", **mine)
+    assert conflicts_in(shown)[1:] == ["release", "tag"]
+    assert 'name="events" value="tag"' in shown.text
+    assert 'id="hook-settings" open' in shown.text
+
+
+def test_a_hook_that_was_removed_comes_back_only_after_a_question(console: ConsoleApp, backend: Manager) -> None:
+    browser = console.browser()
+    mine = opened_form(browser, "build")
+    browser.post("/jobs/build/hook", **mine, remove="1")
+    shown = browser.post("/jobs/build/hook", **mine)
+    assert ("has removed it" in shown.text, hook_of(backend, "build")) == (True, None)
+
+
+def test_an_admin_first_sees_what_an_operator_has_changed_meanwhile(console: ConsoleApp, backend: Manager) -> None:
+    browser, jobs = console.browser(), StoreJobs.on(backend.service)
+    jobs.put_job("tidy", Job.of({"task": {"content": "sweep"}}), "otto")
+    mine = opened_form(browser, "tidy") | {"events": "tag"}
+    jobs.put_job("tidy", Job.of({"task": {"content": "burn"}}), "otto")
+    shown = browser.post("/jobs/tidy/hook", **mine)
+    assert (shown.status, hook_of(backend, "tidy")) == (412, None)
+    assert "content: burn" in shown.text
+    assert 'name="events" value="tag"' in shown.text
 
 
 def test_an_operator_finds_the_page_and_learns_whom_to_ask(console: ConsoleApp, backend: Manager) -> None:

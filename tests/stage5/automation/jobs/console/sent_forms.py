@@ -4,6 +4,8 @@ import html
 import re
 from typing import Any
 
+from tests.stage5.console.conftest import PageResponse
+
 
 def text_of(page: str) -> str:
     (text,) = re.findall(r'<textarea name="text"[^>]*>\n(.*?)</textarea>', page, re.DOTALL)
@@ -21,3 +23,14 @@ def sent_by(page: str) -> dict[str, Any]:
             (name, (re.findall('value="([^"]*)" selected', options) or re.findall('value="([^"]*)"', options))[0])
         )
     return {name: html.unescape(text).replace("\n", "\r\n") for name, text in fields}
+
+
+def seen_in(page: PageResponse) -> str:
+    return html.unescape(re.findall('name="seen" value="([^"]*)"', page.text)[0])
+
+
+def conflicts_in(page: PageResponse) -> list[str]:
+    """Return the field, their value and the user's value of each conflict."""
+    assert page.status == 412
+    (table,) = re.findall('class="conflicts".*?</table>', page.text, re.DOTALL)
+    return re.findall('class="text">([^<]*)', table)
