@@ -48,6 +48,9 @@
     }
   };
 
+  // A logout ends at the login page. Whoever logs in next must not find the drafts with Back.
+  if (document.querySelector("form[action='/login']")) sessionStorage.clear();
+
   // Each entry of the history has its own drafts. The answer to a form shares them, because Back opens that form's page.
   const navigation = performance.getEntriesByType("navigation")[0];
   const sent = JSON.parse(sessionStorage.getItem("sent"));

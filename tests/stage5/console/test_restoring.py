@@ -112,6 +112,19 @@ def test_unsaved_input_comes_back_with_its_revision(ann: Ann, backend: ConsoleBa
     assert stored(backend) == ("Old", "./pay --eu", "0 5 * * *")
 
 
+def test_a_logout_clears_the_drafts(ann: Ann, backend: ConsoleBackend) -> None:
+    put(backend, "pay", JOB)
+    ann.open("/jobs/pay/edit")
+    ann.replace("command", "./pay --eu")
+    ann.leave()
+    assert "./pay --eu" in ann.run("return JSON.stringify(sessionStorage)")
+
+    ann.click("[action='/logout'] button")
+
+    ann.shows("h1", "Log in")
+    until(lambda: ann.run("return sessionStorage.length") == 0, PATIENCE, POLL_INTERVAL, what="an empty storage")
+
+
 def test_the_yaml_editor_keeps_the_changes_of_both(ann: Ann, backend: ConsoleBackend) -> None:
     put(backend, "pay", JOB | NEEDS_YAML)
     ann.open("/jobs/pay/edit")
