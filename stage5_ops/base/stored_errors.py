@@ -6,6 +6,8 @@ from common.text.phrases import Phrase, phrase
 
 _MISSING_SCRIPT = re.compile(r"exit code \d+: (?:.*; )?(\S+) is not in the working directory\. ")
 _MISSING_PATH = re.compile(r"exit code \d+: (?:.*; )?if (\S+) is not on this machine, ")
+_REJECTED = re.compile(r"rejected by (.+?)(?:: (.*))?", re.DOTALL)
+_EXPIRED = re.compile(r"(nobody approved it|it had not started) by (\d\S+Z)")
 _UNUSABLE_CWD = re.compile(r"cwd: this agent can't use (.+) as a directory; .*?(?:task's user is (\S+))?$")
 
 
@@ -29,7 +31,20 @@ def with_phrase_id(error: str) -> str:
         phrase("stored.fenced", "its agent could not renew its lease in time"),
         phrase("stored.timeout", "stopped at its time limit of {} s", seconds),
     )
-    return next((candidate for candidate in known if candidate == error), None) or _with_path_id(error)
+    found = next((candidate for candidate in known if candidate == error), None)
+    return found or _unstarted_phrase(error) or _with_path_id(error)
+
+
+def _unstarted_phrase(error: str) -> Phrase | None:
+    """Recognize the errors that Lua scripts give to a task that was rejected, or has waited for too long."""
+    if found := _EXPIRED.fullmatch(error):
+        return Phrase(error, "approval.expired" if found[1].startswith("nobody") else "expired", found[2])
+    if not (found := _REJECTED.fullmatch(error)):
+        return None
+    by, comment = found.groups()
+    if comment:
+        return phrase("stored.rejected", "rejected by {}: {}", by, comment)
+    return phrase("approval.rejected", "rejected by {}", by)
 
 
 def _with_path_id(error: str) -> str:

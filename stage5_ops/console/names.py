@@ -13,9 +13,13 @@ _ALTERNATIVE = re.compile(r" or (?:of )?the task-managers\b")
 """As in "read the log of the server or of the task-managers"."""
 _MANAGER = re.compile(r"\b(a|all|another|each|its|no|older|the|this) task-manager(?=s?(?![\w-]))", re.IGNORECASE)
 """Without such a word before it, it may be the name of a job."""
-_REJECTED = re.compile(r"^rejected by [^\s/]+/")
-"""The store writes this error without a phrase id."""
-_ABOUT_A_PERSON = ("approval.rejected", "approval.both", "approval.was-approved", "approval.was-rejected")
+_ABOUT_A_PERSON = (
+    "approval.rejected",
+    "approval.both",
+    "approval.was-approved",
+    "approval.was-rejected",
+    "stored.rejected",
+)
 """The phrases whose first value is a caller."""
 _ABOUT_AN_OUTAGE = ("access.unchecked", "no-manager")
 """The phrases whose value is another error of dts."""
@@ -44,12 +48,7 @@ def with_known_names(shown: str, message: str) -> str:
     if any(map(_MANAGER.search, _plain_values(message))) and not find_phrase(message, *_ABOUT_AN_OUTAGE):
         # Values may come from users, whose words must stay.
         return shown
-    return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", with_known_rejecter(shown)))
-
-
-def with_known_rejecter(error: str) -> str:
-    """Return "rejected by admin" for "rejected by vm/admin", and any other error unchanged."""
-    return _REJECTED.sub("rejected by ", error)
+    return _MANAGER.sub(r"\1 server", _ALTERNATIVE.sub("", shown))
 
 
 def with_job_title(summary: str, title_of: Callable[[str], str]) -> str:

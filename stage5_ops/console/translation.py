@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from common.process.catalogue import read_catalogue
 from common.text.phrases import Phrase
 from stage5_ops.base.stored_errors import with_phrase_id
-from stage5_ops.console.names import with_known_names, with_known_rejecter
+from stage5_ops.console.names import with_known_names
 
 if TYPE_CHECKING:
     # Task-managers translate notifications, and need no web framework.
@@ -38,7 +38,7 @@ def translated_error(error: str, words: Catalogue) -> str:
         # Pages link to the child run, so they need no command with its id.
         return words("runpage.child-failed", steps=in_language(error.values[0], words.language))
     if error and not isinstance(error, Phrase) and "`dts docs " not in error:
-        return with_known_rejecter(error)
+        return error
     return translated(error, words)
 
 

@@ -84,3 +84,21 @@ def test_why_a_task_was_stopped_is_explained(reason: Reason) -> None:
     error = stopped_result(reason, None, 0.5).error
     assert not re.search("[a-z]", translated_error(error, load_catalogue("zh-CN")))
     assert translated_error(error, load_catalogue("en")) == error
+
+
+@pytest.mark.parametrize(
+    ("stored", "english", "chinese"),
+    [
+        ("rejected by vm/bob", "rejected by bob", "已被 bob 驳回"),
+        (
+            "rejected by vm/bob: not {now}: later",
+            "rejected by bob: not {now}: later",
+            "已被 bob 驳回：not {now}: later",
+        ),
+        ("nobody approved it by 2020-01-01T00:00:00.000Z", "nobody approved it by 2020", "审批已过期：到 2020"),
+        ("it had not started by 2020-01-01T00:00:00.000Z", "it had not started by 2020", "到 2020"),
+    ],
+)
+def test_the_error_of_a_step_that_never_started_is_translated(stored: str, english: str, chinese: str) -> None:
+    assert translated_error(stored, load_catalogue("en")).startswith(english)
+    assert translated_error(stored, load_catalogue("zh-CN")).startswith(chinese)
