@@ -2,19 +2,35 @@
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 from common.domain.status import Answer
 from stage5_ops.automation.jobs.console.questions import retry_warnings
 from stage5_ops.automation.open_work.console.questions import is_confirmed, needs_no_retry, work_of_runs
 from stage5_ops.automation.open_work.model import WorkState
-from stage5_ops.base.runs import RunRef
+from stage5_ops.automation.reruns.retry_question import plan_of
+from stage5_ops.base.runs import Run, RunRef
+from stage5_ops.console.caching_service import reset_deadline
 from stage5_ops.console.page_request import PageRequest
 
 Action = Callable[[Sequence[RunRef]], Sequence[Answer]]
+MOST_PLANS = 50
+"""For how many held runs and single steps one request plans the retry. Each plan takes several round trips."""
+
+
+@dataclass(frozen=True, slots=True)
+class Repeat:
+    """The title of a run, and its steps that have succeeded and would run again."""
+
+    title: str
+    steps: Sequence[str]
 
 
 class BulkRetry:
-    """Retries the batches of one request. `held` collects open and done work, and several runs of one job."""
+    """Retries the batches of one request. `held` collects open and done work, and several runs of one job.
+
+    `repeats` collects the runs whose retry would repeat steps, with those steps. They are not retried either.
+    """
 
     def __init__(self, visit: PageRequest, retry: Action) -> None:
         self._visit = visit
@@ -22,6 +38,8 @@ class BulkRetry:
         self._jobs_of_runs: dict[str, str] = {}
         self.held: dict[RunRef, WorkState] = {}
         self.warnings: list[str] = []
+        self.repeats: dict[RunRef, Repeat] = {}
+        self._plans_left = MOST_PLANS
 
     def __call__(self, runs: Sequence[RunRef]) -> Sequence[Answer]:
         """Retry the runs that need no question, and return their answers."""
@@ -36,4 +54,25 @@ class BulkRetry:
         for run, warnings in retry_warnings(self._visit, unchecked).items():
             self.held[run] = states[run]
             self.warnings += warnings
-        return self._retry([run for run in runs if run not in self.held])
+        if not is_confirmed():
+            for run in runs:
+                if steps := self._repeated_steps(run):
+                    self.repeats[run] = Repeat(self._title_of(run), steps)
+        return self._retry([run for run in runs if run not in self.held and run not in self.repeats])
+
+    def _title_of(self, run: RunRef) -> str:
+        found = self._visit.context.service.workflow(run.id) if run.kind == "workflow" else None
+        return Run.of(found).title if found else run.id
+
+    def _repeated_steps(self, run: RunRef) -> list[str]:
+        # The id of each step has a dot.
+        if run.kind == "task" and "." not in run.id:
+            return []
+        # Each workflow is retried by a call of its own, so its plan only adds to that cost, and needs no limit.
+        if run.kind == "task" or run in self.held:
+            if not self._plans_left:
+                return []
+            self._plans_left -= 1
+        reset_deadline()
+        plan = plan_of(self._visit, run, from_archive=True)
+        return plan["repeats"] if plan else []

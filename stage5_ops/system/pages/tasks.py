@@ -218,10 +218,12 @@ def retry_tasks(visit: PageRequest) -> Response:
     # A filter names no run, even if it finds only one (docs/security.md).
     with acting_as(admin=visit.may("admin") and alone):
         messages = _each(visit, act if alone else bulk, "retry")
-    if not bulk.held:
+    if not (bulk.held or bulk.repeats):
         return _back_to_list(visit, messages)
     visit.messages = [*messages, *visit.warnings(bulk.warnings)]
-    return show_plan_of_runs(visit, dict(islice(bulk.held.items(), requests.MAX_BULK_SIZE)), _list_path())
+    held = dict(islice(bulk.held.items(), requests.MAX_BULK_SIZE))
+    repeats = dict(islice(bulk.repeats.items(), requests.MAX_BULK_SIZE))
+    return show_plan_of_runs(visit, held, _list_path(), repeats=repeats)
 
 
 def _list_path() -> str:

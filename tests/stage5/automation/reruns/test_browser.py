@@ -4,6 +4,9 @@ import pytest
 from selenium.webdriver import Chrome
 from selenium.webdriver.common.keys import Keys
 
+from common.features.workflows.admission import admit_run, store_workflow
+from common.features.workflows.workflow import Workflow
+from tests.stage5.automation.jobs.flows.stepped import workflow
 from tests.stage5.automation.reruns.conftest import Pipelines
 from tests.stage5.automation.reruns.releases import FIXED, RELEASE, WITH_ROLLBACK, failed_release
 from tests.stage5.console.page import Page
@@ -62,3 +65,27 @@ def test_the_blue_button_continues_a_fixed_job_behind_its_approved_step(office: 
     page.shows("#step-migrate", "does not run again")
     office.post("bob", f"tasks/{new}/approve")
     assert office.play(new) == ["deploy"]
+
+
+def test_a_retry_of_several_runs_names_those_that_would_repeat_steps(office: Pipelines, page: Page) -> None:
+    of_job = office.ended(WITH_ROLLBACK, "verify")
+    for run, failing in (("undone", "verify"), ("early", "build")):
+        steps = Workflow.of(workflow(WITH_ROLLBACK))
+        store_workflow(office.backend.store, run, admit_run(office.backend.store, steps), "api-1/ann")
+        office.play(run, failing)
+    page.open("/runs")
+    for run in (of_job, "undone", "early"):
+        page.click(f"[name=workflow][value='{run}']")
+    page.click("[formaction='/tasks/retry']")
+    page.chrome.switch_to.alert.accept()
+
+    page.shows("#repeats", "A retry repeats the steps")
+    page.shows("#repeats", "etl #1")
+    assert page.text("#repeats").count("deploy") == 2
+    page.resize(390)
+    page.resize(1440)
+    page.chrome.save_screenshot("/tmp/leftovers_1440.png")
+    assert (office.play("early"), office.play("undone")) == (["build", "deploy", "verify"], [])
+    page.click("#repeats button")
+    page.shows("h1", "Runs")
+    assert office.play("undone") == ["deploy", "verify"]
