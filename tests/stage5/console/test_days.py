@@ -3,7 +3,6 @@
 import html
 import json
 import re
-from datetime import UTC, datetime, timedelta
 
 import pytest
 from selenium.webdriver import Chrome
@@ -12,6 +11,7 @@ from common.features.schedules.schedule import Schedule
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, Nights
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.dates import ago
 from tests.stage5.console.page import Page
 
 pytestmark = pytest.mark.long
@@ -22,10 +22,6 @@ BOX = "return document.querySelector(arguments[0]).getBoundingClientRect().toJSO
 @pytest.fixture
 def nights(backend: ConsoleBackend) -> Nights:
     return Nights(backend.redis)
-
-
-def ago(days: int) -> str:
-    return str(datetime.now(UTC).date() - timedelta(days))
 
 
 def shown_output(page: str) -> list[str]:

@@ -19,8 +19,8 @@ from stage5_ops.system.problems.operations import StoreProblems
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.nights import DAY, NIGHTLY, SAME_DAY, Nights
 from tests.stage5.console.conftest import Browser, ConsoleBackend, MakeApi
+from tests.stage5.console.dates import ago
 from tests.stage5.console.page import PATIENCE, Page
-from tests.stage5.console.test_days import ago
 from tests.stage5.projects import runner_service
 
 pytestmark = pytest.mark.long

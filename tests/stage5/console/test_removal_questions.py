@@ -16,8 +16,8 @@ from dts_tools.lab.until import until
 from stage5_ops.agents.enrollment.identity_store import Identities
 from tests.stage5.access.secrets.conftest import add_keyring, key_file
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi
+from tests.stage5.console.layout_faults import FAULTS
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import FAULTS
 
 pytestmark = pytest.mark.long
 

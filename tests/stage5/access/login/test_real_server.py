@@ -12,8 +12,8 @@ from selenium.webdriver import Chrome, Keys
 from dts_tools.lab.until import until
 from tests.stage5.access.login.provider import Provider, providing
 from tests.stage5.access.login.team import GROUPS, PEOPLE
+from tests.stage5.console.layout_faults import FAULTS
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import FAULTS
 from tests.stage5.hosting.server.running import ServerProcess
 
 pytestmark = pytest.mark.long

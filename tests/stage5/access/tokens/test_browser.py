@@ -8,8 +8,8 @@ from selenium.webdriver import Chrome, Keys
 from dts_tools.lab.until import until
 from tests.stage5.access.tokens.conftest import Managers, ask
 from tests.stage5.console.conftest import ConsoleApp
+from tests.stage5.console.layout_faults import FAULTS
 from tests.stage5.console.page import Page
-from tests.stage5.console.test_layout import FAULTS
 
 pytestmark = pytest.mark.long
 

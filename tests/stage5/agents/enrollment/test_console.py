@@ -14,7 +14,7 @@ from tests.stage5.access.tokens.test_browser import log_in
 from tests.stage5.access.tokens.test_console import logged_in
 from tests.stage5.agents.enrollment.conftest import join
 from tests.stage5.console.conftest import ConsoleApp, ConsoleBackend, MakeApi, Tokens
-from tests.stage5.console.test_layout import FAULTS
+from tests.stage5.console.layout_faults import FAULTS
 
 pytestmark = pytest.mark.long
 
