@@ -119,6 +119,8 @@ class Run:
     finished_at: str = ""
     manual_waits: Sequence[ManualWait] = field(default=(), kw_only=True)
     retried: bool = field(default=False, kw_only=True)
+    had_failed: bool = field(default=False, kw_only=True, compare=False)
+    """Whether it was retried after a failure. It is not sent."""
     from_step: bool = field(default=False, kw_only=True)
     deleted: bool = False
     """Its retention is over. Only its status and its end are left."""

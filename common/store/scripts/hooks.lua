@@ -809,6 +809,9 @@ end
 -- Stores under which conditions the task runs again. Returns members for its history entry.
 function Hooks.retried.conditions(task, follows, call)
   local note
+  if task.workflow or task.job then
+    Runs.remember_failure(task)
+  end
   if task.workflow then
     ManualWaits.on_retry(task.id, call.round)
   end

@@ -46,6 +46,8 @@ def open_work_of(record: Record, reason: Reason, rule: Rule, names: Names, follo
     )
     if record.waits_in_repair:
         work["inRepair"] = True
+    if rule.is_removed:
+        work["removed"] = True
     if rule.period_type == "hour" and piece.period.day:
         work["dayOfHour"] = piece.period.day
     if record.other_success and is_seen:

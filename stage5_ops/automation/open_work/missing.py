@@ -1,6 +1,6 @@
 """Counts missing runs. One missing run is one piece of open work, with any reason."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
@@ -24,13 +24,23 @@ def count_missing(store: TaskStore, patterns: Sequence[str] | None) -> dict[str,
 def is_any_left_to_repair(store: TaskStore) -> bool:
     """Return whether a missing run of the caller's jobs is neither in progress nor in a repair. Raises Unavailable."""
     records = RecordStore(store)
-    for job_id in OpenWorkStore(store, scope()).job_ids(all_reasons=True):
+    for job_id in _repairable_jobs(store):
         under_way = records.under_way(job_id)
         # If a list has more than is under way, one further id is enough to show that.
         (lists,) = records.listed([job_id], OPEN_LISTS, len(under_way) + 1)
         if any(work_id not in under_way for listed in lists.values() for work_id, _ in listed):
             return True
     return False
+
+
+def is_any_repairable(store: TaskStore) -> bool:
+    """Return whether one of the caller's jobs lacks a run, and was not removed. Raises Unavailable."""
+    return any(_repairable_jobs(store))
+
+
+def _repairable_jobs(store: TaskStore) -> Iterator[str]:
+    work = OpenWorkStore(store, scope())
+    return (job_id for job_id in work.job_ids(all_reasons=True) if not work.rule(job_id).is_removed)
 
 
 def without_days(store: TaskStore, job_ids: Sequence[str]) -> list[str]:

@@ -118,6 +118,8 @@ class OpenWork(TypedDict):
     """The name of another run that has done some of its steps since, and did not succeed."""
     inRepair: NotRequired[bool]
     """True while it waits in a repair or a backfill, which will start it."""
+    removed: NotRequired[bool]
+    """True if its job or schedule was removed. A repair refuses it until that is added again."""
     dayOfHour: NotRequired[str]
     """If its period is an hour: the day on which that begins in the job's time zone."""
     otherSuccess: NotRequired[str]

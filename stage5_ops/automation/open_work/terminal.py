@@ -97,7 +97,19 @@ def note_open_work(found: OpenWorkList | None, shown: set[str], paused: Collecti
         print_note(Cell(f"The {row['kind']} {row['jobId']} has open work: {describe_row(row)}", "yellow"))
     if more := found["total"] - len(found["jobs"]) + len(rows[MOST_LINES:]):
         print_note(Cell(f"Further jobs with open work: {more:,}", "yellow"))
-    listed = [work for row in found["jobs"] for work in row["work"]]
+    for row in [row for row in found["jobs"] if _is_removed(row)][:MOST_LINES]:
+        close = f"dts job close {row['jobId']} --note TEXT"
+        print_note(f"The {row['kind']} {row['jobId']} was removed. Add it again to repair its work, or run `{close}`.")
+    listed = [work for row in found["jobs"] if not _is_removed(row) for work in row["work"]]
+    if listed:
+        _advise_repair(listed, paused)
+
+
+def _is_removed(row: JobWork) -> bool:
+    return any(work.get("removed") for work in row["work"])
+
+
+def _advise_repair(listed: Sequence[OpenWork], paused: Collection[str]) -> None:
     what = "JOB" if any(not work["run"] for work in listed) else "RUN"
     print_note(f"`dts retry --open` repairs open work, and `dts job close {what} --note TEXT` closes it without a run.")
     if any(work["jobId"] in paused for work in listed):

@@ -48,13 +48,12 @@
     }
   };
 
-  // A logout ends at the login page. Whoever logs in next must not find the drafts with Back.
-  if (document.querySelector("form[action='/login']")) sessionStorage.clear();
-
   // Each entry of the history has its own drafts. The answer to a form shares them, because Back opens that form's page.
   const navigation = performance.getEntriesByType("navigation")[0];
   const sent = JSON.parse(sessionStorage.getItem("sent"));
   sessionStorage.removeItem("sent");
+  // Whoever logs in after a logout must not find the drafts with Back. They outlast a session that only expires.
+  if (sent?.isLogout) sessionStorage.clear();
   const isAnswer = Boolean(document.querySelector("link[rel=canonical]"));
   const entry = history.state?.entry ?? (isAnswer && sent ? sent.entry : String(Math.random()));
   const keyOf = (form) => `draft ${entry} ${form.getAttribute("action")}`;
@@ -68,7 +67,8 @@
   if (sent?.draft && navigation?.redirectCount) sessionStorage.removeItem(sent.draft);
   document.addEventListener("submit", ({ target, defaultPrevented }) => {
     if (defaultPrevented) return;
-    sessionStorage.setItem("sent", JSON.stringify({ entry, draft: editors.includes(target) && keyOf(target) }));
+    const isLogout = target.getAttribute("action") === "/logout";
+    sessionStorage.setItem("sent", JSON.stringify({ entry, isLogout, draft: editors.includes(target) && keyOf(target) }));
   });
 
   const isBack = navigation?.type === "back_forward";

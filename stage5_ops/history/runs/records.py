@@ -66,6 +66,7 @@ def decode_run(ref: RunRef, status: Status, fields: Mapping[str, Any]) -> Run:
         finished_at=run.finished_at if status.final else "",
         manual_waits=run.manual_waits,
         retried=run.retried,
+        had_failed=run.had_failed,
         from_step=run.is_rerun,
         deleted="deleted" in fields,
         late=bool(fields.get(StoredTask.late.name)),

@@ -73,7 +73,7 @@ class RunActions:
             return Choice()
         found = list(self._of_task(document) if "taskId" in document else self._of_workflow(document, outer))
         actions = [action for action in found if isinstance(action, Action)]
-        if self.run.job_id and not document.get("machine"):
+        if self.run.job_id and not document.get("machine") and self._has_job():
             path = f"/jobs/{self.run.job_id}?{self.run.ref.kind}={self.run.ref.id}"
             actions.append(Action("again", "jobs.again", "action.again", path, is_link=True))
         if document["status"] not in RETRYABLE:
@@ -103,6 +103,12 @@ class RunActions:
     @property
     def _may_repeat(self) -> bool:
         return self.visit.may("operator") and not self.is_left_behind
+
+    def _has_job(self) -> bool:
+        """Return whether the run's job still exists. If that is unknown, it may."""
+        with suppress(DtsError):
+            return jobs_of(self.visit).job(self.run.job_id) is not None
+        return True
 
     def _set_directory(self, task: TaskDocument) -> Action | None:
         """Return the link that fixes the job, if a retry would not find its script or directory either."""

@@ -224,3 +224,47 @@ def test_the_live_update_does_not_overtake_a_form(nights: Nights, chrome: Chrome
     """)
 
     page.shows("h1", "Jobs")
+
+
+def test_the_days_of_a_removed_job_are_closed_and_not_repaired(
+    nights: Nights, browser: Browser, make_api: MakeApi
+) -> None:
+    nights.nightly("pay", params=DAY)
+    run_id = nights.fail("pay", ago(1))
+    assert 'id="again"' in browser.get(f"/tasks/{run_id}").text
+
+    nights.jobs.delete_job("pay", ANN)
+
+    start_page = browser.get("/").text
+    assert 'href="/jobs/pay/close"' in start_page
+    assert 'id="repair-all"' not in start_page + browser.get("/days").text
+    assert ago(1) in browser.get("/jobs/pay/close").text
+    assert 'id="again"' not in browser.get(f"/tasks/{run_id}").text
+    status = CliRunner().invoke(root, ["status"], env=make_api().environment()).stderr
+    assert "The job pay was removed" in status
+    assert "dts retry" not in status
+
+    nights.nightly("pay", params=DAY)
+    assert 'id="repair-all"' in browser.get("/").text
+
+
+def test_a_long_list_of_schedules_begins_with_the_next_and_the_paused_one(nights: Nights, browser: Browser) -> None:
+    nights.put_job(PAY)
+    for number in range(9):
+        hour = (datetime.now(UTC) + timedelta(hours=12 - number)).hour
+        fields = {"job": "pay", "cron": f"0 {hour} * * *", "params": {"region": f"r{number}"}}
+        nights.service.put_schedule(f"r{number}", Schedule.of(NIGHTLY | fields), ANN)
+    nights.service.pause_schedule("r7", ANN)
+
+    listed = re.findall(r'<li data-key="r(\d)"', browser.get("/jobs/pay").text)
+
+    assert "".join(listed) == "870123456"
+
+
+def test_a_schedule_names_its_job_in_the_language_of_the_page(nights: Nights, browser: Browser) -> None:
+    add_regions(nights)
+    browser.get("/language?to=zh-CN")
+    for path in ("/jobs", "/schedules/eu"):
+        page = browser.get(path).text
+        assert "作业 pay region=eu" in page
+        assert "job pay" not in page

@@ -112,11 +112,18 @@ def test_unsaved_input_comes_back_with_its_revision(ann: Ann, backend: ConsoleBa
     assert stored(backend) == ("Old", "./pay --eu", "0 5 * * *")
 
 
-def test_a_logout_clears_the_drafts(ann: Ann, backend: ConsoleBackend) -> None:
+def test_only_a_logout_clears_the_drafts(ann: Ann, backend: ConsoleBackend) -> None:
     put(backend, "pay", JOB)
     ann.open("/jobs/pay/edit")
     ann.replace("command", "./pay --eu")
     ann.leave()
+    session = ann.chrome.get_cookies()
+    ann.chrome.delete_all_cookies()
+    ann.open("/jobs")
+    ann.shows("h1", "Log in")
+    for cookie in session:
+        ann.chrome.add_cookie({"name": cookie["name"], "value": cookie["value"]})
+    ann.open("/jobs")
     assert "./pay --eu" in ann.run("return JSON.stringify(sessionStorage)")
 
     ann.click("[action='/logout'] button")

@@ -30,6 +30,8 @@ class StoredRun:
     late_at = text_field("lateAt")
     late = mark_field("late")
     retried = mark_field("retriedBy")
+    had_failed = mark_field("hadFailed")
+    """Whether it is the run of a job, and was retried after a failure."""
     manual_waits = Field("manualWaits", decode_waits)
     """A task has none, because its retry or approval comes before its start."""
     is_stub = mark_field("stub")

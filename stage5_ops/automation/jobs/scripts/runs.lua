@@ -184,9 +184,22 @@ local function leave_out_followers(id)
   leave_out_followers_of(run)
 end
 
+-- Called before a task is retried. If its failure has failed the run of a job, that run remembers it. So the job is still
+-- failing if the retry is cancelled or rejected.
+local function remember_failure(task)
+  if task.status ~= 'FAILED' then
+    return
+  end
+  local run = task.workflow and space .. 'workflow:' .. task.workflow or task.key
+  local is_allowed = task.workflow and string.match(hmget(task.key, 'cause') or '', '^%a*') == 'ok'
+  if not is_allowed and hmget(run, 'job') then
+    redis.call('HSET', run, 'hadFailed', 1)
+  end
+end
+
 return {
   refuse_task = refuse_task, refuse_workflow = refuse_workflow, watch_lateness = watch_lateness, on_create = on_create,
   note_schedulers = note_schedulers, on_create_workflow = on_create_workflow, follow_late_run = follow_late_run,
-  leave_out_followers = leave_out_followers,
+  leave_out_followers = leave_out_followers, remember_failure = remember_failure,
   leave_out_followers_of = leave_out_followers_of,
 }

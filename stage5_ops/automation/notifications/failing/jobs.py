@@ -204,7 +204,7 @@ def _results_of_job(
     successes: list[Run] = []
     newest_success = _Result()
     for run in runs:
-        counts = run.status in RESULTS and _counts_for_job(store, run)
+        counts = _has_result(run) and _counts_for_job(store, run)
         if run.status is Status.SUCCESS and (counts or is_schedule(run.started_by)):
             successes.append(run)
         if not counts:
@@ -220,6 +220,11 @@ def _results_of_job(
         if results.get(branch, _Result()).created_at < newest_success.created_at:
             results[branch] = newest_success
     return results
+
+
+def _has_result(run: Run) -> bool:
+    """Return whether a run has succeeded or failed. A retry that was cancelled or rejected leaves the failure."""
+    return run.status in RESULTS or (run.status is Status.CANCELLED and run.had_failed)
 
 
 def _was_repeated(failed: Run, successes: Sequence[Run], record: Record) -> bool:

@@ -48,8 +48,8 @@ end
 -- Returns a run as read_runs.lua describes it, or nil. With the detail 'agents' it also has `agents`: name -> true.
 local function read_run(name, detail)
   local key, run = space .. name, { run = name, tasks = {}, agents = detail == 'agents' and {} or nil }
-  local created, warned, late, warnings, number, waits, retrier, rerun =
-    hmget(key, 'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy', 'rerunOf')
+  local created, warned, late, warnings, number, waits, retrier, rerun, had_failed = hmget(key,
+    'createdAt', 'hadWarnings', 'late', 'warnings', 'jobNumber', 'manualWaits', 'retriedBy', 'rerunOf', 'hadFailed')
   local workflow, seen = string.match(name, '^workflow:(.*)'), {}
   if workflow then
     local lacks_machine = MissedMachines.lacks_machine(warnings)
@@ -64,20 +64,24 @@ local function read_run(name, detail)
   run.manualWaits = waits or nil
   run.retriedBy = retrier or nil
   run.rerunOf = rerun or nil
+  run.hadFailed = had_failed or nil
   if detail == 'whole' then
     run.jobRevision, run.jobParams, run.jobStartedBy = hmget(key, 'jobRevision', 'jobParams', 'jobStartedBy')
   end
   return run.tasks[1] and run
 end
 
--- Returns whether a task, or each step of a workflow, has succeeded.
+-- Returns whether a task, or each step of a workflow, has succeeded. A step that lacks a machine has not.
 local function succeeded(name)
   if string.sub(name, 1, 5) == 'task:' then
     return hmget(space .. name, 'status') == 'SUCCESS'
   end
   local run = read_run(name, 'ended')
-  local status = run and #run.tasks == 1 and unpack(run.tasks[1])
-  return status == 'SUCCESS'
+  if not (run and #run.tasks == 1) then
+    return false
+  end
+  local status, _, _, lacks_machine = unpack(run.tasks[1])
+  return status == 'SUCCESS' and not lacks_machine
 end
 
 -- Returns why a job's own schedule can't start runs, or ''; and its last time if that was missed.

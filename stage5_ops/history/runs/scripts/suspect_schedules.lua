@@ -11,8 +11,7 @@ local function has_succeeded(key, entry)
   local kind, run_id = string.match(entry, '"(%l+)Id":"(.-)"')
   local name = kind .. ':' .. run_id
   if Shared.succeeded(name) then
-    -- A workflow whose steps have all succeeded still fails if its warnings say that a machine was missing.
-    return kind == 'task' or not hmget(space .. name, 'warnings')
+    return true
   end
   local purged, status = hmget(key, 'purgedRun', 'purgedStatus')
   return purged == run_id and status == 'SUCCESS' and redis.call('EXISTS', space .. name) == 0

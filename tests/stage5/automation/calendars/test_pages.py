@@ -120,3 +120,15 @@ def test_the_list_of_jobs_has_the_working_day_in_words(
     browser.post("/schedules/new", scheduleId="s", content="x", workday=workday, **FORM)
     page = browser.get("/jobs", **{"Accept-Language": language}).text
     assert (words in page, "cn #" in page) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("typed", "field"), [({"first": "2150-09-05", "last": "2150-09-01"}, "last"), ({"validUntil": "x"}, "validUntil")]
+)
+def test_the_reason_of_a_refusal_names_its_field(browser: Browser, typed: dict[str, str], field: str) -> None:
+    browser.post("/calendars", name="office")
+
+    page = browser.post("/calendars/office", mark="holiday", **typed).text
+
+    form = page.partition('action="/calendars/office?')[2]
+    assert form.partition('data-field="')[2].partition('"')[0].split()[0] == field
