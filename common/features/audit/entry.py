@@ -14,6 +14,8 @@ REFUSED = "refused"
 """The verb of requests that the API refused because of their token or rate. All others are changes."""
 NO_FOLLOWERS = "no-followers"
 """Stage 5: the option of a run, a retry or a repair that leaves out the jobs that follow it."""
+AGAIN = "again"
+"""Stage 5: the option of a backfill that also runs the days that are done."""
 
 
 class Detail(StrEnum):
@@ -98,6 +100,6 @@ class AuditDocument(TypedDict):
     reason: Annotated[str | None, ApiField(default=None)]
     """What the user wrote: the reason of a pause or a repeat, the note of a closing, or the comment of an approval."""
     options: Annotated[list[str], ApiField(default=[])]
-    """Has `no-followers` if a run, a retry or a repair was started without the jobs that follow it."""
+    """Has `no-followers` if work was started without the jobs that follow it, and `again` for a recompute."""
     details: Annotated[dict[str, str | float | bool], ApiField(default={})]
     """What the user has asked for, like the `role` of a new token. Later versions may add names."""

@@ -48,6 +48,8 @@ class Audited:
     """Returns the `options` of the entry, from all arguments by their names."""
     details: Callable[[Mapping[str, Any]], Mapping[Detail, object]] = field(default=lambda _: {}, kw_only=True)
     """Returns the `details` of the entry, from all arguments by their names. Those that are None are left out."""
+    result_details: Callable[[Any], Mapping[Detail, object]] = field(default=lambda _: {}, kw_only=True)
+    """Returns further `details`, from the result. They are missing if the store's answer was lost."""
     before_new_ids: Callable[[Any], Sequence[str]] | None = field(default=None, kw_only=True)
     """For an operation that creates tasks or a workflow. The script that stores them then adds the entry too.
 

@@ -191,6 +191,8 @@ class ClosedWork(TypedDict):
 
     jobId: str
     closed: list[str]
+    periods: NotRequired[list[str]]
+    """The hours, days, months or times of the closed work."""
     undone: NotRequired[list[OpenWork]]
     running: NotRequired[list[str]]
     """The names of the runs whose work was not closed, because they are in progress."""

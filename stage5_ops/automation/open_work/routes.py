@@ -110,6 +110,7 @@ class OpenWorkList(ApiModel):
 class ClosedWork(ApiModel):
     """The ids of the work that was open, and is closed now. `undone` is the work of followers that does not start."""
 
+    periods: list[str] = Field(default_factory=list, description="the hours, days, months or times of the closed work")
     undone: list[OpenWork] = Field(default_factory=list)
     running: list[str] = Field(default_factory=list, description="the runs in progress, whose work was not closed")
 

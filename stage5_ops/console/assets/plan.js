@@ -21,7 +21,8 @@
     const unticked = document.getElementById("unticked");
     const left = rowsIn(form).length - ticked.length;
     unticked.textContent = left ? withCount(unticked.dataset.text, left) : "";
-    const followers = ticked.reduce((sum, row) => sum + Number(row.dataset.followers), 0);
+    // Many rows can lead to one run of a follower, so only the jobs are counted.
+    const followers = new Set(ticked.flatMap((row) => row.dataset.followers.split(" ")).filter(Boolean)).size;
     const then = document.getElementById("then");
     then.textContent = followers && !form.elements.followers.checked ? withCount(then.dataset.text, followers) : "";
   };

@@ -55,7 +55,9 @@
   // Whoever logs in after a logout must not find the drafts with Back. They outlast a session that only expires.
   if (sent?.isLogout) sessionStorage.clear();
   const isAnswer = Boolean(document.querySelector("link[rel=canonical]"));
-  const entry = history.state?.entry ?? (isAnswer && sent ? sent.entry : String(Math.random()));
+  // So does the same page in another language.
+  const isTranslation = sent?.translates === location.pathname && navigation?.redirectCount > 0;
+  const entry = history.state?.entry ?? ((isAnswer || isTranslation) && sent ? sent.entry : String(Math.random()));
   const keyOf = (form) => `draft ${entry} ${form.getAttribute("action")}`;
   const markEntry = () => history.replaceState({ ...history.state, entry }, "");
   if (isAnswer || lists.length || editors.length) {
@@ -70,6 +72,9 @@
     const isLogout = target.getAttribute("action") === "/logout";
     sessionStorage.setItem("sent", JSON.stringify({ entry, isLogout, draft: editors.includes(target) && keyOf(target) }));
   });
+  document.addEventListener("click", ({ target }) => {
+    if (target.closest(".languages a")) sessionStorage.setItem("sent", JSON.stringify({ entry, translates: location.pathname }));
+  });
 
   const isBack = navigation?.type === "back_forward";
   const isReload = navigation?.type === "reload";
@@ -77,7 +82,7 @@
   for (const form of [...lists, ...editors]) {
     // Reload is the way to start over with what is stored, but it never ticks a row again.
     if (isReload && editors.includes(form)) sessionStorage.removeItem(keyOf(form));
-    const draft = (isBack || isReload) && JSON.parse(sessionStorage.getItem(keyOf(form)));
+    const draft = (isBack || isReload || isTranslation) && JSON.parse(sessionStorage.getItem(keyOf(form)));
     if (draft && lists.includes(form)) write(form, draft);
     else if (draft && fits(form, draft)) {
       write(form, draft);

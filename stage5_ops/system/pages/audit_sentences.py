@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from markupsafe import Markup, escape
 
-from common.features.audit.entry import NO_FOLLOWERS, AuditDocument
+from common.features.audit.entry import AGAIN, NO_FOLLOWERS, AuditDocument
 from stage5_ops.console.catalogue import Catalogue
 from stage5_ops.console.codes import problem_name
 from stage5_ops.console.formats import format_run_ids
@@ -18,6 +18,8 @@ NAMED = 5
 FOLDED = 250
 """How many objects a sentence names, and how many more are folded below it."""
 _DID = "audit.did."
+_OPTIONS = {AGAIN: "audit.again", NO_FOLLOWERS: "audit.no-followers"}
+"""The text that adds an option to a sentence."""
 _PAGES = {
     "task": "/tasks/",
     "workflow": "/workflows/",
@@ -41,15 +43,15 @@ class Sentence:
 
 def sentences(entries: Sequence[AuditDocument], words: Catalogue) -> Iterator[Sentence]:
     """Yield the sentences for the entries of one request, in the order in which things happened."""
-    objects: dict[tuple[str, tuple[str, ...], bool], list[str]] = {}
+    objects: dict[tuple[str, tuple[str, ...], tuple[str, ...]], list[str]] = {}
     for entry in reversed(entries):
         own, others = _split_ids(entry, words)
-        is_alone = NO_FOLLOWERS in entry.get("options", ())
-        objects.setdefault((entry["verb"], tuple(others), is_alone), []).extend(own)
-    for (verb, other_ids, is_alone), ids in objects.items():
+        options = tuple(option for option in _OPTIONS if option in entry.get("options", ()))
+        objects.setdefault((entry["verb"], tuple(others), options), []).extend(own)
+    for (verb, other_ids, options), ids in objects.items():
         sentence = _sentence(verb, list(dict.fromkeys(ids)), other_ids, words)
-        if is_alone:
-            sentence = replace(sentence, text=escape(words.get("audit.no-followers")).format(did=sentence.text))
+        for option in options:
+            sentence = replace(sentence, text=escape(words.get(_OPTIONS[option])).format(did=sentence.text))
         yield sentence
 
 

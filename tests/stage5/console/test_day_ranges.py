@@ -144,3 +144,51 @@ def test_a_recompute_that_ends_early_offers_the_plan_for_the_rest(
 
     assert asked(page) == {"from": [june(2)], "until": [june(3)], "again": ["on"], "followers": ["no"]}
     assert page.text("#count") == "Runs: 2"
+
+
+def test_a_recompute_names_who_was_quicker_and_the_audit_log_has_it(
+    warehouse: June, chrome: Chrome, make_api: MakeApi
+) -> None:
+    page = Page(chrome, make_api())
+    page.open(f"/jobs/orders/backfill?from={june(1)}&again=on")
+    backfill(warehouse, "orders", june(1), again=True)
+    work(warehouse)
+
+    page.click("#missing button.main")
+
+    page.shows(".messages", f"ann has started a backfill of {june(1)} since you saw the plan")
+    page.click("#missing button.main")
+    page.shows("h1", "Backfill under way")
+    page.open("/audit")
+    page.shows("main", "also for days that were done")
+
+
+def test_the_audit_log_names_a_closed_day(warehouse: June, make_api: MakeApi) -> None:
+    warehouse.fail("payments", june(4))
+    browser = make_api().browser()
+    (choice,) = (work["choice"] for work in warehouse.work("payments", 4))
+
+    browser.post("/days/close", shown=choice, close=choice, note="paid at the bank")
+
+    assert june(4) in browser.get("/audit").text
+
+
+@pytest.mark.usefixtures("warehouse")
+def test_the_page_of_a_month_leads_to_other_months(make_api: MakeApi) -> None:
+    page = make_api().browser().get("/days/monthly/2026-03-31").text
+    assert 'href="/days/monthly/2026-02-28">Month before' in page
+    assert 'href="/days/monthly/2026-04-01">Month after' in page
+
+
+def test_a_follower_expects_an_old_day_that_its_leader_is_about_to_do(warehouse: June) -> None:
+    backfill(warehouse, "orders", "2026-05-01")
+    (expected,) = warehouse.days.day_work("revenue", "2026-05-01")
+    assert expected["reason"] == "later"
+
+
+def test_a_plan_counts_each_follower_once(warehouse: June, chrome: Chrome, make_api: MakeApi) -> None:
+    warehouse.fail("orders", june(4))
+    warehouse.fail("payments", june(4))
+    page = Page(chrome, make_api())
+    page.open("/repairs/new")
+    page.shows("#then", "Jobs that follow once their inputs are done: 2")

@@ -24,6 +24,10 @@ JOB: dict[str, Any] = {"description": "Old", "task": {"content": "./pay"}, "sche
 BOBS: dict[str, Any] = {"task": {"content": "./pay --all"}, "schedule": {"cron": "0 5 * * *"}}
 NEEDS_YAML = {"approval": {"role": "operator"}}
 TICKS = "return [...document.querySelectorAll('[data-followers]')].map((box) => box.checked)"
+BACKFILL_FORMS = """return ["#missing", "[data-result]"].map((selector) => {
+  const form = document.querySelector(selector);
+  return form && ["from", "until", "followers"].map((name) => new FormData(form).get(name));
+})"""
 
 
 class Ann(Page):
@@ -199,3 +203,23 @@ def test_an_unticked_payment_stays_unticked(ann: Ann, backend: ConsoleBackend) -
     ticks = ann.run(TICKS)
     ann.chrome.refresh()
     assert ann.run(TICKS) == ticks
+    ann.click(".languages a")
+    ann.shows("#start", "启动 1 次运行")
+    assert ann.run(TICKS) == ticks
+
+
+def test_the_fields_of_a_backfill_fit_the_plan_below_them(ann: Ann, backend: ConsoleBackend) -> None:
+    nights = Nights(backend.redis)
+    nights.nightly("pay", params=DAY)
+    ann.open(f"/jobs/pay/backfill?from={MONDAY}&until={TUESDAY}")
+    ann.replace("until", MONDAY)
+    ann.click("[type=checkbox][name=followers]")
+    ann.click("[data-result] button")
+    ann.shows("#count", "runs: 1")
+    ann.run("document.cookie = `left=${Date.now()}; max-age=1`")
+
+    ann.back()
+
+    # A browser that has kept the page in memory shows the changed fields without a plan.
+    plan, fields = ann.run(BACKFILL_FORMS)
+    assert plan in (None, fields)

@@ -211,7 +211,16 @@ class Row:
 
     def _explanation(self, day: str, all_series: Sequence[Series]) -> DayWork:
         """Return the entry that says why these series have no work on a day."""
+        work = self._why_empty(day, all_series)
+        if self.rule.period_type == "month":
+            work["period"] = day[:7]
+        return work
+
+    def _why_empty(self, day: str, all_series: Sequence[Series]) -> DayWork:
         if self._is_before_job(day):
+            # A backfill or a repair of its leader also starts it for such a day.
+            if self._leader and "later" in self._reasons(date.fromisoformat(day), all_series):
+                return without_record("later", count=0)
             return without_record("before-job", count=0)
         if self._is_dropped(day):
             return without_record("dropped", count=0)

@@ -2,7 +2,7 @@
 
 from common.domain.errors import InvalidJob
 from common.domain.rights import Role
-from common.features.audit.entry import Detail
+from common.features.audit import entry
 from common.features.audit.recording import Audited, followers_option
 from common.features.operations.declarations import From, Operations, changes, reads
 from common.features.schedules.backfill_times import times_to_fill
@@ -24,8 +24,8 @@ MOST_AT_ONCE = 100
 _STARTED = Audited(
     "job.backfill",
     lambda job_id, repair: [job_id] if repair else [],
-    options=followers_option,
-    details=lambda call: {Detail.DAYS: call["days"]},
+    options=lambda call: [*([entry.AGAIN] if call["again"] else []), *followers_option(call)],
+    details=lambda call: {entry.Detail.DAYS: call["days"]},
 )
 
 

@@ -8,8 +8,10 @@ from urllib.parse import urlencode
 
 from flask import Response, request
 
+from common.clock import SystemClock
 from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
+from common.text.timestamps import from_seconds
 from stage4_api.api.problems import NOT_FOUND, Problem
 from stage4_api.api.requests import parse_path
 from stage5_ops.automation.jobs.api_models import IDS
@@ -17,7 +19,9 @@ from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.repairs.backfills.documents import JobBackfillPlan
 from stage5_ops.automation.repairs.backfills.operations import MOST_AT_ONCE, StoreBackfills
 from stage5_ops.automation.repairs.documents import LeftOutWork
+from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.console.caching_service import reset_deadline, use_form_limit
+from stage5_ops.console.names import caller_name
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
 
@@ -61,6 +65,7 @@ def show_backfill(visit: PageRequest) -> Response:
     # Planning thousands of runs takes longer than other pages may.
     use_form_limit()
     reset_deadline()
+    shown["shown_at"] = from_seconds(SystemClock().time())
     try:
         plan = _backfills(visit).plan_job_backfill(job_id, form.days, form.again, form.followers)
     except Rejected as error:
@@ -81,8 +86,19 @@ def start_backfill(visit: PageRequest) -> Response:
     except Unanswered:
         return visit.then(listing, FlashMessage("backfills.unanswered", "note"))
     except Rejected:
-        return visit.then(listing, FlashMessage("backfill.changed", "note"))
+        return visit.then(listing, _why_refused(visit, job_id))
     return visit.then(f"/repairs/{repair['repairId']}" if repair else listing)
+
+
+def _why_refused(visit: PageRequest, job_id: str) -> FlashMessage:
+    """Name a backfill that has started since the plan was shown, because the new plan of a recompute looks the same."""
+    shown_at = request.form.get("shown-at", "")
+    for repair in StoreRepairs.on(visit.context.service).repairs():
+        backfill = repair["backfill"]
+        if backfill and backfill["jobId"] == job_id and shown_at and repair["createdAt"] >= shown_at:
+            values = {"by": caller_name(repair["createdBy"], visit.words), "days": backfill["days"]}
+            return FlashMessage("backfills.overtaken", "note", values)
+    return FlashMessage("backfills.plan-changed", "note")
 
 
 def _by_reason(plan: JobBackfillPlan | None) -> dict[str, list[LeftOutWork]]:

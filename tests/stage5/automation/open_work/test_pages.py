@@ -86,7 +86,7 @@ def test_an_unticked_row_does_not_run(nights: Nights, browser: Browser) -> None:
     nights.miss("pay", TUESDAY, TUESDAY)
     nights.undone()
     form = hidden(browser.get("/repairs/new").text) | {"keys": ""}
-    assert "No row was ticked" in browser.followed(browser.post("/repairs", **form)).text
+    assert "No row was ticked" in browser.post("/repairs", **form).text
 
     plan = browser.get(f"/repairs/new?day=pay/{TUESDAY}").text
     assert len(repair(nights, browser, plan)) == 1

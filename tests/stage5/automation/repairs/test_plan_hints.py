@@ -19,16 +19,17 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.usefixtures("bad_week")
-def test_a_plan_whose_ticked_work_is_done_leads_to_the_rest(nights: Nights, browser: Browser) -> None:
+def test_a_plan_whose_ticked_work_is_done_only_links_to_the_rest(nights: Nights, browser: Browser) -> None:
     second_tab = PlanForm.at(browser)
     started = PlanForm.at(browser).send()
     assert len(repaired(nights)) == 3
     assert "Missing runs: 3." in browser.followed(started).text
 
-    rest = PlanForm(browser, browser.followed(second_tab.send()).text)
+    rest = PlanForm(browser, second_tab.send().text)
 
     assert "3 of the ticked runs got done or closed meanwhile" in rest.text
-    assert list(rest.groups()) == ["Missed", "Cancelled"]
+    assert rest.groups() == {}
+    assert '<a href="/repairs/new">Missing runs: 3.</a>' in rest.page
     assert repaired(nights) == []
 
 
@@ -78,9 +79,12 @@ def test_a_paused_follower_is_not_promised_and_its_pause_is_named(nights: Nights
     started = plan.send()
 
     assert repaired(nights) == [f"pay {MONDAY}", f"receipt {MONDAY}"]
-    assert "repaired only after it ends. Paused:" in browser.followed(started).text
+    nights.pauses.pause_jobs(["report"], "audit", "ann")
+    progress = PlanForm(browser, browser.followed(started).text).text
+    assert "repaired only after it ends. Paused: revenue" in progress
+    assert "report" not in progress
     assert "Paused: revenue" in PlanForm.at(browser, "job=revenue").text
-    assert "Paused:" not in PlanForm.at(browser, "job=report").text
+    assert "Paused:" not in PlanForm.at(browser, "job=pay").text
 
 
 @pytest.mark.usefixtures("bad_week")
