@@ -17,6 +17,7 @@ from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
+from stage5_ops.base.store.waiting_steps import steps_needing
 
 BATCH = 1000
 LISTED_TASKS = 20
@@ -28,21 +29,23 @@ def dependents_of(store: TaskStore, name: str) -> Dependents:
     """Return what needs a secret. Raises Unavailable."""
     users = users_of(store, name)
     dependents = Dependents(jobs=users["jobs"], schedules=users["schedules"])
+    waiting_ids = set(_waiting_tasks(store, name))
     if users["jobs"]:
-        workflows, schedules = _indirect_users(store, name, users["jobs"])
+        failing, schedules = _failing_users(store, name, users["jobs"])
+        waiting_ids |= {step.task_id for step in steps_needing(store, failing)}
         dependents["schedules"] = sorted({*users["schedules"], *schedules})
-        if workflows:
+        if workflows := sorted(failing.difference(users["jobs"])):
             dependents["workflows"] = workflows
     if projects := notified_projects(store, name):
         dependents["projects"] = projects
-    if waiting := sorted(_waiting_tasks(store, name)):
+    if waiting := sorted(waiting_ids):
         dependents["waitingTasks"] = waiting[:LISTED_TASKS]
         dependents["waitingTaskCount"] = len(waiting)
     return dependents
 
 
-def _indirect_users(store: TaskStore, name: str, direct: list[str]) -> tuple[list[str], list[str]]:
-    """Return the jobs and the separate schedules that run a job whose tasks need the secret, however deep."""
+def _failing_users(store: TaskStore, name: str, direct: list[str]) -> tuple[set[str], list[str]]:
+    """Return the jobs whose tasks need the secret, at any depth, and the separate schedules that run them."""
     own = Names(store, frozenset([Names(store).project(name)]))
     job_ids = own.listed(JobKeys(store.keys).all, "set")
     stored = read_jobs(store, job_ids, JobHash.spec_json, strict=False)
@@ -59,7 +62,7 @@ def _indirect_users(store: TaskStore, name: str, direct: list[str]) -> tuple[lis
         for schedule_id, schedule in zip(schedule_ids, found, strict=True)
         if not schedule.owned_by_job and _jobs_run_by(_parse(schedule.spec_json)) & failing
     ]
-    return sorted(failing.difference(direct)), schedules
+    return failing, schedules
 
 
 def _parse(definition: str) -> Mapping[str, object]:

@@ -62,8 +62,11 @@ class AffectedTask(TypedDict):
 
     taskId: str
     name: str
-    outcome: Literal["moves", "restarts", "fails", "cancelled"]
-    """A task that `moves` has not started. One that `restarts` is killed, and runs again on another agent."""
+    outcome: Literal["moves", "restarts", "fails", "cancelled", "stranded"]
+    """A task that `moves` has not started. One that `restarts` is killed, and runs again on another agent.
+
+    One that is `stranded` has not started, and no other agent may run it.
+    """
     waitUntil: str | None
     """With `onAgentLost: wait`: until when it stays RUNNING, unless the agent confirms that it has ended."""
 
@@ -77,6 +80,8 @@ class RevokedAgent(TypedDict):
     tasks: NotRequired[list[AffectedTask]]
     guestTasks: NotRequired[int]
     """How many tasks of other projects it has too."""
+    moreStrandedTasks: NotRequired[int]
+    """How many more waiting tasks only this agent may run. `tasks` has the first 20."""
 
 
 class RevocationResult(TypedDict):

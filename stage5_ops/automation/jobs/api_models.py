@@ -212,6 +212,7 @@ class JobDeleted(ApiModel):
     job_id: JobId
     cancelled_runs: list[JobRunBrief] = Field(default=[], description="its runs that had not started")
     continuing_runs: list[JobRunBrief] = Field(default=[], description="its runs that have started, and go on")
+    ends_planned_work: bool = Field(default=False, description="whether a backfill or a repair of it ends unfinished")
 
 
 class JobParamsSchema(BaseModel):

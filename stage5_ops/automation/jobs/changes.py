@@ -63,11 +63,14 @@ def refuse_job_mistakes(store: TaskStore, job_id: str, job: Job) -> None:
         refuse(mistakes, InvalidJob)
     refuse_lost_work(Changes(store, {job_id: job}, {}), InvalidJob)
     old = job_to_replace(store, job_id, job)
-    if users := problems_after(store, {old: None, job_id: job}, {}) if old else []:
+    broken = problems_after(store, {old: None, job_id: job}, {}) if old else []
+    if users := [problem for problem in broken if not problem.run]:
         english = (
             "formerly: the job {} would be removed, but it is still used by {}. Change them all in one `dts apply`"
         )
         raise InvalidJob(phrase("formerly.used", english, old, ", ".join(user.id for user in users[:MOST])))
+    if broken:
+        raise InvalidJob(in_sequence([problem.message for problem in broken[:MOST]]))
 
 
 def refuse_lost_work(changes: Changes, error: type[Rejected]) -> None:

@@ -173,13 +173,23 @@ class JobUser(TypedDict):
     id: str
 
 
+class NeedingRun(TypedDict):
+    """An unfinished run with a step that has yet to start a job."""
+
+    workflowId: str
+    name: str
+
+
 class JobRemoval(TypedDict):
     """What removing a job would do."""
 
     answer: str
     """That of delete_job.lua."""
     refusal: str
-    """The error that the removal would raise because of `usedBy`, or ''."""
+    """The error that the removal would raise because of `usedBy` or `neededBy`, or ''."""
     usedBy: list[JobUser]
+    neededBy: list[NeedingRun]
+    endsPlannedWork: bool
+    """Whether work of the job waits in a backfill or a repair, and so will not run."""
     cancelledRuns: list[BriefRunDocument]
     continuingRuns: list[BriefRunDocument]

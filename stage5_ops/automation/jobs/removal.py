@@ -3,25 +3,17 @@
 Runs that have not started are cancelled, so that none begins after the removal. Runs that have started continue.
 """
 
-from collections.abc import Sequence
-
 from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.domain.tracing import acting_as
 from common.features.admission.work import Way
-from common.features.stage5.teams.scope import scope
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.changes import admit_job
 from stage5_ops.automation.jobs.documents import JobRemoval
 from stage5_ops.automation.jobs.references.checks import BrokenReference, problems_after, refusal_text
+from stage5_ops.automation.jobs.references.unfinished_runs import own_runs
 from stage5_ops.automation.jobs.store import JobStore, Writer
-from stage5_ops.base.runs import Run
-from stage5_ops.base.store.field_reads import read_fields
-from stage5_ops.history.runs.reader import RunReader
-
-_OUTER_RUN = (text_field("workflow"), text_field("parent"))
-"""A step has the first of these fields, and a child run has the second."""
+from stage5_ops.automation.open_work.record_store import RecordStore
 
 
 def remove_job(store: TaskStore, job_id: str, writer: Writer) -> Answer:
@@ -35,11 +27,13 @@ def preview_removal(store: TaskStore, job_id: str, writer: Writer) -> JobRemoval
     """Take the steps of `remove_job` without writing. Raises Rejected if the caller may not remove the job."""
     broken = _check(store, job_id, writer)
     answer = JobStore(store).delete(job_id, writer, dry_run=True)
-    waiting, started = _unfinished_runs(store, job_id)
+    waiting, started = own_runs(store, job_id)
     return {
         "answer": str(answer),
         "refusal": refusal_text(broken, "deleted") if broken else "",
-        "usedBy": [{"kind": user.kind, "id": user.id} for user in broken],
+        "usedBy": [{"kind": user.kind, "id": user.id} for user in broken if not user.run],
+        "neededBy": [{"workflowId": user.id, "name": user.run} for user in broken if user.run],
+        "endsPlannedWork": RecordStore(store).has_planned(job_id),
         "cancelledRuns": [run.brief() for run in waiting],
         "continuingRuns": [run.brief() for run in started],
     }
@@ -69,18 +63,5 @@ def _check(store: TaskStore, job_id: str, writer: Writer) -> list[BrokenReferenc
 
 def _cancel_waiting_runs(store: TaskStore, job_id: str, by: str) -> None:
     """The newest run is cancelled first, so that no waiting run gets the turn of a cancelled one."""
-    waiting, _ = _unfinished_runs(store, job_id)
+    waiting, _ = own_runs(store, job_id)
     JobStore(store).cancel_unstarted([run.ref for run in waiting], by)
-
-
-def _unfinished_runs(store: TaskStore, job_id: str) -> tuple[Sequence[Run], Sequence[Run]]:
-    """Return the runs that a removal cancels, and those that continue. A step of another run belongs to that run."""
-    runs = RunReader(store, scope()).unfinished(job_id)
-    outer_runs = read_fields(store.redis, (run.ref.key(store.keys) for run in runs), _OUTER_RUN, strict=False)
-    waiting, started = [], []
-    for run, outer in zip(runs, outer_runs, strict=True):
-        if run.started_at or any(outer.values()):
-            started.append(run)
-        else:
-            waiting.append(run)
-    return waiting, started

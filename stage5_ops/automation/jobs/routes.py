@@ -94,8 +94,9 @@ def delete_job(context: Context, request: Request) -> Reply:
     else:
         answer = Answer(removal["answer"])
     if answer is Answer.OK:
-        runs = {name: removal[name] for name in ("cancelledRuns", "continuingRuns") if removal[name]}
-        return Reply({"jobId": job_id, **runs})
+        names = ("cancelledRuns", "continuingRuns", "endsPlannedWork")
+        effects = {name: value for name, value in removal.items() if name in names and value}
+        return Reply({"jobId": job_id, **effects})
     now = jobs.job(job_id) if answer is Answer.CONFLICT else None
     raise conflict(request, _changed(job_id, now["revision"])) if now else no_job(job_id)
 

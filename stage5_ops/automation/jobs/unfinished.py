@@ -32,6 +32,9 @@ def job_stop_warnings(job_id: str, removal: Mapping[str, Any], schedule: Mapping
     if cancelled := _short_ids(removal.get("cancelledRuns", ())):
         english = "this cancels the runs of {} that have not started: {} in all, from {} on"
         warnings.append(phrase("job.cancels-waiting", english, job_id, len(cancelled), cancelled[-1]))
+    if removal.get("endsPlannedWork"):
+        english = "this ends the backfill or repair of {}: its remaining runs will not start"
+        warnings.append(phrase("job.ends-planned", english, job_id))
     return warnings + dropped_time_warnings(schedule)
 
 

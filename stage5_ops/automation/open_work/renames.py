@@ -5,7 +5,8 @@
 2. The next update of the new job calls `take_over`. Anybody can continue it if a process dies.
 3. That update goes on with the rule and the marks of the old job, as after any other change, and opens the gate.
 
-`renamedTo` stays, so that a run of the old job finds the rule and the records of the new one.
+`renamedTo` stays, so that a run of the old job finds the rule and the records of the new one. `formerIds` is the
+link in the other direction, by which the new job finds those runs.
 """
 
 from typing import Any

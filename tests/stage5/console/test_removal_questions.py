@@ -89,6 +89,68 @@ def test_removing_a_job_cancels_the_runs_that_its_question_names(
     assert statuses(backend, running, waiting) == [Status.RUNNING, Status.CANCELLED]
 
 
+def test_remove_asks_again_if_more_runs_have_begun_to_wait(
+    page: Page, api: ConsoleApp, backend: ConsoleBackend
+) -> None:
+    put_job(api, "export", task=TASK)
+    first = start_run(api, "export")
+    page.open("/jobs/export/definition")
+    page.click("#delete")
+    page.shows("#cancelled", "export #1")
+    second = start_run(api, "export")
+    page.click("#confirm")
+    page.shows("#more-waiting", "Not removed yet")
+    page.shows("#cancelled", "export #2")
+    assert statuses(backend, first, second) == [Status.PENDING] * 2
+    page.click("#confirm")
+    page.shows(".messages", "Job export removed")
+    assert statuses(backend, first, second) == [Status.CANCELLED] * 2
+
+
+def test_the_question_names_the_run_that_has_yet_to_start_the_job(page: Page, api: ConsoleApp) -> None:
+    put_job(api, "child", workflow={"tasks": {"go": TASK}})
+    put_job(api, "parent", workflow={"tasks": {"first": TASK, "then": {"job": "child", "needs": ["first"]}}})
+    start_run(api, "parent")
+    put_job(api, "parent", task=TASK)
+    page.open("/jobs/child/definition")
+    page.click("#delete")
+    page.shows("#needed-by", "parent#1")
+    assert (page.text("#confirm"), page.run(FAULTS)) == ("", [])
+
+
+def test_a_revocation_promises_no_other_agent_to_pinned_tasks(api: ConsoleApp, backend: ConsoleBackend) -> None:
+    put_job(api, "export", task=TASK | {"labels": {"dts.agent": "agent-1"}, "retries": 2})
+    put_job(api, "elsewhere", task=TASK | {"labels": {"dts.agent": "agent-2"}})
+    backend.run(start_run(api, "export"))
+    backend.run(backend.submit("plain"))
+    start_run(api, "elsewhere")
+    for _ in range(22):
+        start_run(api, "export")
+    enroll(backend)
+
+    asked = dts(api, "agent", "revoke", "agent-1", "--dry-run").stderr
+    question = api.browser().get("/agents/agent-1/revoke").text
+
+    assert "export#1 is killed, and fails." in asked
+    assert "export#2 has not started, and never will" in asked
+    assert "plain is killed, and starts from the beginning" in asked
+    assert "elsewhere" not in asked
+    assert question.count("never will") == 20
+    assert all("only this agent may run: 2." in text for text in (asked, question))
+
+
+def test_the_question_about_a_secret_names_a_later_step_of_a_run(api: ConsoleApp) -> None:
+    with api.client() as client:
+        client.put_secret("db", "correct-horse", jobs=["dump"])
+    put_job(api, "dump", task=TASK | {"secrets": {"PASSWORD": "db"}})
+    put_job(api, "night", workflow={"tasks": {"first": {"job": "dump"}}})
+    put_job(api, "week", workflow={"tasks": {"wait": TASK, "all": {"job": "night", "needs": ["wait"]}}})
+    run = start_run(api, "week")
+    asked = dts(api, "secret", "remove", "db", "--force", "--dry-run").stderr
+    assert f"{run}.all" in asked
+    assert f"{run}.wait" not in asked
+
+
 def test_revoking_an_agent_does_to_each_task_what_its_question_says(
     page: Page, api: ConsoleApp, backend: ConsoleBackend
 ) -> None:
@@ -156,7 +218,7 @@ def test_the_question_about_a_schedule_names_the_runs_that_continue(api: Console
     with api.client() as client:
         client.apply_schedule("tidy", cron="0 3 * * 0", task=TASK)
         client.run_schedule("tidy")
-    assert "are kept.\n\nunfinished runs of tidy continue" in api.browser().get("/schedules/tidy").text
+    assert "are kept.\n\nThese runs continue, with their retries: tidy" in api.browser().get("/schedules/tidy").text
 
 
 def test_an_agent_of_the_servers_release_is_not_too_old_without_uv(

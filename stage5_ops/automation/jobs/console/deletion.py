@@ -7,6 +7,7 @@ from common.domain.status import Answer
 from stage4_api.api.routes import retry_once
 from stage5_ops.automation.jobs.console.editor import sent_revision
 from stage5_ops.automation.jobs.console.lookup import find_job, jobs_of, unknown
+from stage5_ops.automation.jobs.documents import JobRemoval
 from stage5_ops.automation.jobs.unfinished import (
     actual_removal,
     dropped_time_warnings,
@@ -30,11 +31,19 @@ def delete(visit: PageRequest) -> Response:
     schedule = visit.context.service.schedule(job_id)
     try:
         removal = jobs.preview_delete_job(job_id, revision, is_admin)
-        if "ask" in request.form and removal["answer"] == Answer.OK:
+        asks_again = _cancels_unseen_runs(removal)
+        if ("ask" in request.form or asks_again) and removal["answer"] == Answer.OK:
             owed = work["jobs"][0] if work["jobs"] else None
             dropped = dropped_time_warnings(schedule)
             return visit.page(
-                "job-deletion.html", live=False, job=job, revision=revision, removal=removal, owed=owed, dropped=dropped
+                "job-deletion.html",
+                live=False,
+                job=job,
+                revision=revision,
+                removal=removal,
+                owed=owed,
+                dropped=dropped,
+                asks_again=asks_again,
             )
         answer = Answer(removal["answer"])
         if answer is Answer.OK:
@@ -49,3 +58,12 @@ def delete(visit: PageRequest) -> Response:
     removal = actual_removal(jobs, job_id, removal)
     warnings = visit.warnings(lost_work_warnings(work) + job_stop_warnings(job_id, removal, schedule))
     return visit.then("/jobs", FlashMessage("jobs.deleted", values={"id": job_id}), *warnings)
+
+
+def _cancels_unseen_runs(removal: JobRemoval) -> bool:
+    """Return whether the request answers a question that showed fewer waiting runs, or only older ones."""
+    shown_count = request.form.get("shownCount", type=int)
+    if shown_count is None:
+        return False
+    runs, shown_newest = removal["cancelledRuns"], request.form.get("shownNewest", "")
+    return len(runs) > shown_count or any((run["createdAt"] or "") > shown_newest for run in runs)

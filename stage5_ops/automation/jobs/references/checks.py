@@ -17,6 +17,7 @@ from common.features.stage5.teams.names import Names
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.value_types import check_use, returned_type
 from common.store.tasks import TaskStore
+from common.text.phrases import phrase
 from stage5_ops.automation.jobs.after import After
 from stage5_ops.automation.jobs.graph import circle_text, paths_from
 from stage5_ops.automation.jobs.inputs import listed
@@ -27,6 +28,7 @@ from stage5_ops.automation.jobs.parameters import Parameter
 from stage5_ops.automation.jobs.references.empty_values import why_newly_empty
 from stage5_ops.automation.jobs.references.runs import Lookup, find, passed_on, scheduled_run, why_not_on_each
 from stage5_ops.automation.jobs.references.step_types import check_default, check_inner_steps, why_values_misfit
+from stage5_ops.automation.jobs.references.unfinished_runs import dependent_runs
 from stage5_ops.automation.jobs.runs import Revision
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.values import problems_of, undeclared
@@ -43,14 +45,16 @@ _WIDER = ("integer", "number")
 
 @dataclass(frozen=True, slots=True)
 class BrokenReference:
-    """Why a job or a schedule could not run."""
+    """Why a job or a schedule could not run, or why an unfinished run would fail."""
 
     message: str
-    """It begins with the `kind` and the `id`, like `schedule 'nightly': `."""
+    """For a job or a schedule, it begins with the `kind` and the `id`, like `schedule 'nightly': `."""
     kind: str
     id: str
     jobs: Sequence[str] = ()
     """The jobs that it refers to, and that may be the cause."""
+    run: str = ""
+    """If the `kind` is `workflow`: what people call that run, like `release#42`."""
 
 
 def stored_jobs(store: TaskStore) -> Lookup:
@@ -110,7 +114,15 @@ def problems_after(
         # One that is broken already must not prevent a change, which may be a part of its repair.
         if (found := _check(after, name, definition, empty, unchanged=True)) and not _check(before, name, definition):
             problems.append(replace(found, jobs=[job_id for job_id in found.jobs if job_id in affected]))
-    return problems
+    return [*problems, *_broken_runs(store, jobs)]
+
+
+def _broken_runs(store: TaskStore, jobs: Mapping[str, Job | None]) -> Iterator[BrokenReference]:
+    """Yield the unfinished runs that have yet to start a job which is removed or renamed."""
+    english = "the run {0} still needs the job {1}. Wait until it has ended, or cancel it with `dts cancel {0}`"
+    for run in dependent_runs(store, jobs):
+        message = phrase("job.needed-by-run", english, run.short_id, run.needed_job)
+        yield BrokenReference(message, "workflow", run.workflow_id, run=run.short_id)
 
 
 def _crossing(names: Names, written: Sequence[tuple[str, Job | Schedule | None]]) -> Iterator[BrokenReference]:

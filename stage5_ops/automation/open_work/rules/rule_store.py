@@ -75,6 +75,13 @@ class RuleStore:
                 pipe.hmget(work_key(self._keys, job_id), _FIELDS)
             return list(map(_decode, job_ids, pipe.execute(), strict=False))
 
+    def former_ids(self, job_id: str) -> list[str]:
+        """Return the ids that a job had before its renames, except those that another job has got since."""
+        with redis_errors():
+            replaced = str(self._redis.hget(work_key(self._keys, job_id), "formerIds") or "").split()
+        direct = [old for old in dict.fromkeys(replaced) if self.get(old).renamed_to == job_id]
+        return direct + [older for old in direct for older in self.former_ids(old)]
+
     def due(self, now: float, limit: int) -> list[str]:
         """Return the jobs whose records need an update."""
         with redis_errors():

@@ -40,6 +40,8 @@ local function begin(old, new)
   redis.call('HINCRBY', old_key, 'changes', 1)
   redis.call('HDEL', space .. 'works:dated', old)
   redis.call('HSET', new_key, 'renamedFrom', old, 'keying', 'moving')
+  local former_ids = hmget(new_key, 'formerIds')
+  redis.call('HSET', new_key, 'formerIds', former_ids and former_ids .. ' ' .. old or old)
   redis.call('HSETNX', new_key, 'changedAt', old_change or Time.now_text)
   -- The mode says how many records a job keeps.
   if old_mode and old_mode ~= 'last' and Records.mode_of(new) ~= 'once' then

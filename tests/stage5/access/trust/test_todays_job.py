@@ -117,12 +117,15 @@ def test_removing_a_job_does_not_free_its_earlier_runs_from_its_approval(office:
     office.do("root", "DELETE", "jobs/wipe")
     if made_again:
         office.put("ann", "jobs/wipe", task=PLAIN)
-        own = office.start("wipe")
+        own = office.failed("wipe")
         office.do("ann", "DELETE", "jobs/wipe")
         office.put("ann", "jobs/wipe", task=PLAIN)
+        office.post("ann", f"tasks/{own}/retry")
         assert office.runs(own)
+    assert office.get(f"tasks/{waiting}")["status"] == "CANCELLED"
 
     office.post("ann", f"tasks/{failed}/retry")
+    office.post("ann", f"tasks/{waiting}/retry")
 
     assert office.asks(failed)
     assert office.asks(waiting)
@@ -181,11 +184,12 @@ def test_a_revision_whose_number_was_used_again_after_a_restore_is_an_older_one(
 
 def test_an_admin_who_stores_a_removed_job_again_decides_on_its_approval(office: Office) -> None:
     office.put("root", "jobs/wipe", task=PLAIN)
-    run = office.start("wipe")
+    run = office.failed("wipe")
     office.put("root", "jobs/wipe", task=PLAIN, approval={})
     office.do("root", "DELETE", "jobs/wipe")
 
     office.put("root", "jobs/wipe", task=PLAIN)
+    office.post("ann", f"tasks/{run}/retry")
 
     assert office.runs(run)
 

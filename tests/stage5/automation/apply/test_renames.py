@@ -141,3 +141,34 @@ def test_the_schema_the_api_and_the_editor_keep_the_field(nights: Nights, apply:
     assert stored
     assert json.loads(dts("job", "show", "payout", "--json").stdout)["formerly"] == "pay"
     assert "formerly" in str(filled_form(stored, lambda key, **values: f"{key} {values}"))  # type: ignore[arg-type]
+
+
+def family(child_id: str, **more: str) -> list[dict[str, Any]]:
+    """Return a job, and a parent whose second step starts it."""
+    steps = {"first": PLAIN["task"], "then": {"job": child_id, "needs": ["first"]}}
+    child = {"jobId": child_id, "workflow": {"tasks": {"go": PLAIN["task"]}}, **more}
+    return [child, {"jobId": "parent", "workflow": {"tasks": steps}}]
+
+
+@pytest.mark.parametrize("options", [[], ["--dry-run"]])
+@pytest.mark.parametrize("files", [[], family("kid", formerly="child")])
+def test_a_job_that_a_run_has_yet_to_start_is_neither_pruned_nor_renamed(
+    backend: ApiBackend, apply: Apply, files: list[dict[str, Any]], options: list[str]
+) -> None:
+    apply([PAY, *family("child")])
+    nights = Nights(backend.redis)
+    nights.backend.run(f"{nights.run('parent')}.first")
+
+    refused = apply([PAY, *files], "--prune", *options)
+
+    assert "the run parent#1 still needs the job child" in refused.output
+    assert nights.jobs.job("child")
+
+
+def test_a_run_that_the_same_prune_cancels_does_not_keep_its_child_job(backend: ApiBackend, apply: Apply) -> None:
+    apply([PAY, *family("child")])
+    nights = Nights(backend.redis)
+    nights.run("parent")
+
+    assert "this cancels the runs of parent" in apply([PAY], "--prune").output
+    assert nights.jobs.job("child") is None

@@ -1,10 +1,12 @@
-"""The removal of a job never cancels a run that has started, not even one that starts during the removal."""
+"""The removal of a job cancels all its waiting runs, and neither cancels nor breaks a run that has started."""
 
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any
 
 import pytest
 
+from common.domain.errors import InvalidJob
 from common.domain.status import Status
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.jobs.unfinished import actual_removal
@@ -56,3 +58,47 @@ def test_a_waiting_retry_is_cancelled_and_keeps_its_clean_up(flows: Flows) -> No
 
     assert flows.task(f"{run}.a").status is Status.CANCELLED
     assert flows.ready() == [f"{run}.tidy"]
+
+
+@pytest.mark.parametrize("ids", [["old", "new"], ["old", "middle", "new"], ["new", "old", "new"]])
+def test_the_runs_from_before_a_rename_are_cancelled(flows: Flows, ids: list[str]) -> None:
+    runs = []
+    for former, job_id in pairwise([None, *ids]):
+        flows.put_job({"jobId": job_id, "formerly": former, "task": {"content": "./export"}})
+        runs.append(flows.run(job_id))
+
+    preview = flows.jobs.preview_delete_job("new")
+    flows.jobs.delete_job("new", ROOT)
+
+    assert sorted(RunRef.of(run).id for run in preview["cancelledRuns"]) == sorted(runs)
+    assert {flows.task(run).status for run in runs} == {Status.CANCELLED}
+
+
+def test_another_job_with_the_former_id_keeps_its_runs(flows: Flows) -> None:
+    flows.put_job({"jobId": "old", "workflow": STEPS})
+    flows.put_job({"jobId": "new", "formerly": "old", "workflow": STEPS})
+    flows.put_job({"jobId": "new", "workflow": STEPS})
+    flows.put_job({"jobId": "old", "workflow": STEPS})
+    run = flows.run("old")
+
+    flows.jobs.delete_job("new", ROOT)
+
+    assert flows.ready() == [f"{run}.a"]
+
+
+def test_a_job_stays_until_a_run_has_started_it_at_any_depth(flows: Flows) -> None:
+    flows.put_flow("inner", {"go": {}})
+    flows.put_flow("child", {"go": {"job": "inner"}})
+    flows.put_flow("parent", {"first": {}, "then": {"job": "child", "needs": "first"}})
+    run = flows.run("parent")
+    flows.put_flow("child", {"go": {}})
+
+    with pytest.raises(InvalidJob, match="the run parent#1 still needs the job inner"):
+        flows.jobs.delete_job("inner", ROOT)
+    with pytest.raises(InvalidJob, match="the run parent#1 still needs the job inner"):
+        flows.put_job({"jobId": "renamed", "formerly": "inner", "workflow": STEPS})
+
+    flows.finish(f"{run}.first")
+    flows.jobs.delete_job("inner", ROOT)
+    flows.finish_all()
+    assert flows.task(f"{run}.then").status is Status.SUCCESS
