@@ -14,6 +14,7 @@ from common.domain.status import Answer
 from common.features.upgrades.versions import FEATURES
 from common.store.assign import Assignment
 from common.store.leases import Leases
+from stage5_ops.automation.jobs.store import JobStore, Writer
 from tests.stage5.access.trust.office import MENDED, PLAIN, SHIP
 from tests.stage5.automation.jobs.flows.nesting import RETURNS, TAG, Nesting
 from tests.stage5.automation.jobs.flows.stepped import returning, workflow
@@ -235,7 +236,9 @@ def test_an_old_revision_needs_the_approval_that_its_job_has_now(fleet: Fleet) -
 @pytest.mark.long
 def test_a_job_that_was_removed_and_written_again_fails_the_remaining_machines(fleet: Fleet) -> None:
     run = fleet.post("ann", "workflows", tasks={"go": EACH})
-    fleet.do("root", "DELETE", "jobs/machine")
+    assert "still needs the job machine" in fleet.refused("root", "DELETE", "jobs/machine")
+    # A run can be created between the check of a removal and the deletion.
+    JobStore(fleet.store).delete("machine", Writer("root", admin=True, seen=""))
     fleet.flow("machine", {"b": PLAIN})
     assert "revision 1 of the job 'machine', which is no longer stored" in fleet.now(f"{run}.go.0")["error"]
 

@@ -3,6 +3,7 @@
 import pytest
 
 from common.domain.errors import InvalidJob
+from stage5_ops.automation.jobs.unfinished import job_stop_warnings
 from stage5_ops.automation.repairs.backfills.documents import JobBackfillPlan
 from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
 from stage5_ops.automation.repairs.operations import StoreRepairs
@@ -253,6 +254,20 @@ def test_a_backfill_runs_during_a_pause_but_a_later_pause_stops_it(lab: Lab) -> 
     lab.work()
     assert lab.did("pay")[3:] == ["02-04"]
     assert list(lab.open()) == ["02-05"]
+
+
+def test_a_removal_says_that_it_ends_the_backfill(lab: Lab) -> None:
+    lab.put(PAY)
+    preview = lab.system.cluster.jobs.preview_delete_job
+    assert not preview("pay", admin=True)["endsPlannedWork"]
+    lab.backfill("pay", "02-02T00", "02-04T12")
+
+    warnings = job_stop_warnings("pay", preview("pay", admin=True), None)
+    lab.system.remove_job("pay")
+    lab.work()
+
+    assert "this ends the backfill or repair of pay" in warnings[-1]
+    assert lab.did("pay") == []
 
 
 def test_a_job_is_not_renamed_while_work_waits_in_its_backfill(lab: Lab) -> None:
