@@ -26,7 +26,7 @@ def test_the_pages_show_the_job_and_editing_keeps_it(browser: Browser, backend: 
     for path in ("/jobs", "/schedules/sales"):
         assert "job report day=yesterday" in browser.get(path).text
     revision = (backend.service.schedule("sales") or {})["revision"]
-    browser.post("/schedules/new", scheduleId="sales", revision=revision, repeat="cron", cron="@hourly", content="id")
+    browser.post("/schedules/new", scheduleId="sales", revision=revision, repeat="cron", cron="@hourly")
     now = backend.service.schedule("sales") or {}
     assert (now["cron"], now["job"], now["params"], now["task"]) == ("@hourly", "report", DAILY["params"], None)
 

@@ -268,3 +268,14 @@ def test_a_schedule_names_its_job_in_the_language_of_the_page(nights: Nights, br
         page = browser.get(path).text
         assert "作业 pay region=eu" in page
         assert "job pay" not in page
+
+
+def test_a_new_job_with_the_id_of_a_leader_is_told_that_the_id_is_taken(nights: Nights, browser: Browser) -> None:
+    for job_id in ("orders", "rates"):
+        nights.nightly(job_id, params=DAY)
+    after = {"job": ["orders", "rates"], "params": SAME_DAY}
+    nights.put_job({"jobId": "report", "params": DAY, "task": {"content": "./report"}, "after": after})
+
+    refused = browser.post("/new-job", text="jobId: orders\ntask: {content: 'true'}\n")
+
+    assert "There already is a job orders" in refused.text
