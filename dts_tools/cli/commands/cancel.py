@@ -110,7 +110,7 @@ def _cancel_workflow(connection: TaskConnection, workflow_id: str, *, always: bo
         if waiting := _waiting_step(connection, found["steps"]):
             text = f"is cancelled, but {waiting}."
         if not (always or found["cancelled"]):
-            _note_clean_ups(workflow_id, found["steps"])
+            _note_clean_ups(connection, workflow_id, found["steps"])
     elif found.get("inFamily"):
         connection.tasks.cancel_workflow(workflow_id, BY, "")
         answer, text = Answer.REQUESTED, "has ended. Any unfinished descendants of its tasks are being cancelled."
@@ -119,12 +119,23 @@ def _cancel_workflow(connection: TaskConnection, workflow_id: str, *, always: bo
     return Outcome.of_workflow(workflow_id, answer, f"{workflow_id} {text}")
 
 
-def _note_clean_ups(workflow_id: str, steps: Sequence[StepDocument]) -> None:
+def _note_clean_ups(connection: TaskConnection, workflow_id: str, steps: Sequence[StepDocument]) -> None:
     """The run ends only after them, and in a full store they can't end."""
+    from dts_tools.cli.steps import read_steps
     from dts_tools.output.console import print_note
 
-    if names := [step["name"] for step in steps if step["when"] == "always" and not Status(step["status"]).final]:
+    if any(map(_is_due_clean_up, steps)):
+        # The cancel also ends the clean-ups of a run in which nothing has started.
+        with suppress(DtsError):
+            steps = read_steps(connection, workflow_id)["steps"]
+    if names := [step["name"] for step in steps if _is_due_clean_up(step)]:
         print_note(f"Its clean-up still runs: {', '.join(names)}. To stop that too, repeat `dts cancel {workflow_id}`.")
+
+
+def _is_due_clean_up(step: StepDocument) -> bool:
+    """Return whether this is a clean-up that has not ended, and needs no further approval."""
+    is_allowed = step.get("approval", "approved") == "approved"
+    return step["when"] == "always" and is_allowed and not Status(step["status"]).final
 
 
 def _waiting_step(connection: TaskConnection, steps: Sequence[StepDocument]) -> str:

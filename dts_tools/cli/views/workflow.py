@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from common.features.stage5.jobs.approval_reports import decision_text
 from common.features.stage5.manual_waits import seconds_worked
 from common.features.workflows.answers import StepDocument, WorkflowDocument
-from common.features.workflows.steps import counts_text, first_failure, step_name, visible_tasks, with_steps
+from common.features.workflows.steps import counts_text, first_failure, step_name, steps_of, visible_tasks, with_steps
 from common.text.timestamps import from_seconds
 from dts_client.checkpoints import read_progress
 from dts_client.run_names import RunName
@@ -48,6 +48,7 @@ def show_workflow(workflow: WorkflowDocument, now: float, opened: str = "") -> N
             TREE, ((name, *_task_cells(workflow, task, now, _machine(task, workflow))) for name, _, task in tree)
         )
         _print_decisions(workflow)
+        _print_earlier_attempts(steps_of(workflow["tasks"]))
         _print_drained(workflow)
         print_run_warnings(workflow)
         return

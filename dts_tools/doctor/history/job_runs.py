@@ -117,19 +117,17 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         yield f"its workflow has no task {name}"
         return
     if plan.get("kind") == REUSE:
-        yield from _wrong_reuse(task, job)
+        yield from _wrong_reuse(task)
     else:
         yield from _wrong_command(task, spec, job, late)
         if filled and not spec.get("job"):
             yield from _other_constants(task, spec, params)
 
 
-def _wrong_reuse(task: Fields, job: Mapping[str, Any]) -> Iterator[str]:
-    """A step that takes its result from an earlier run has no command to compare."""
+def _wrong_reuse(task: Fields) -> Iterator[str]:
+    """A step that takes its result from an earlier run has no command to compare, or to approve."""
     if task.get("agent"):
         yield "an agent got a step that only reuses a result"
-    if job.get("approval") is not None and "approval" not in task:
-        yield "the run lacks the job's approval"
 
 
 def _wrong_command(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any], late: Set[str]) -> Iterator[str]:

@@ -14,7 +14,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from dts_client.status import RunWarning, warning_documents
 from stage5_ops.automation.approvals.answers import NeededOutput, RunContext
-from stage5_ops.automation.approvals.covered_tasks import step_name
+from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.open_work.store import OpenWorkStore
 from stage5_ops.base.approval_views import decisions_in
 from stage5_ops.base.runs import RunRef
@@ -44,20 +44,19 @@ def run_context(store: TaskStore, members: Sequence[Task]) -> RunContext:
         store, runs[0], {need for task in members for need in task.spec.needs} - {task.task_id for task in members}
     )
     return {
-        "warnings": warning_documents((*_reuse_notes(runs[0], members), *warnings, *insisting)),
+        "warnings": warning_documents((*_reuse_notes(runs[0]), *warnings, *insisting)),
         "decisions": runs[-1].decisions,
         "outputs": [_output(store, task) for task in needed[:MOST_OUTPUTS]],
         "outputsNotShown": len(needed[MOST_OUTPUTS:]),
     }
 
 
-def _reuse_notes(run: StoredWorkflow, members: Sequence[Task]) -> Iterator[RunWarning]:
-    """Yield a note if the step that asks takes its result from an earlier run."""
+def _reuse_notes(run: StoredWorkflow) -> Iterator[RunWarning]:
+    """Yield a note if the run takes results from an earlier run."""
     origin = run.job.rerun_of if run.job else None
-    steps = set(map(step_name, members))
-    if origin and len(steps) == 1 and steps.issubset(origin["reused"]):
-        english = "{} is reused from {}, and does not run again. This decision is for the steps after it"
-        yield RunWarning("reused", phrase("rerun.asks-again", english, steps.pop(), origin["name"]))
+    if origin and origin["reused"]:
+        english = "reused from {1} without running again: {0}"
+        yield RunWarning("reused", phrase("rerun.asks-again", english, listed(origin["reused"]), origin["name"]))
 
 
 def _insisting(store: TaskStore, refs: Sequence[RunRef]) -> Iterator[RunWarning]:

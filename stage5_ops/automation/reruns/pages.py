@@ -23,6 +23,7 @@ from stage5_ops.automation.open_work.console.questions import needs_no_retry
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 from stage5_ops.automation.reruns.from_step.documents import RerunStart
 from stage5_ops.automation.reruns.from_step.operations import Reruns
+from stage5_ops.automation.reruns.operations import StoreRetries
 from stage5_ops.base.runs import Run
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 
@@ -70,13 +71,20 @@ def retry_advice(visit: PageRequest, document: TaskDocument | WorkflowDocument) 
         # Whoever has cancelled a run may have meant it, and an old rollout would undo a newer one.
         if run.status is Status.CANCELLED or (document.get("each") and newer_success(visit, run)):
             return Advice()
-        job = StoreJobs.on(visit.context.service).job(run.job_id) if run.job_id else None
-        if not job or job["revision"] == run.revision:
+        job = StoreJobs.on(visit.context.service).job(newest_job_id(visit, run)) if run.job_id else None
+        if not job or (job["jobId"], job["revision"]) == (run.job_id, run.revision):
             return Advice("retry")
         # A retry would not get the change, which is probably the fix. But a new run would not continue a parent.
         if not document.get("parent"):
             return Advice("rerun" if "steps" in document and not document.get("each") else "again")
     return Advice()
+
+
+def newest_job_id(visit: PageRequest, run: Run) -> str:
+    """Return the id that the job of a run has now, or '' if it has no job."""
+    with suppress(DtsError):
+        return run.job_id and StoreRetries.on(visit.context.service).newest_job_id(run.job_id)
+    return run.job_id
 
 
 def failed_steps(run: WorkflowDocument) -> list[str]:
@@ -102,7 +110,8 @@ def _page(visit: PageRequest, steps: list[str], refusal: str = "") -> Response:
         plan = Reruns.on(service).plan_rerun(summary.ref.id, steps) if steps else None
     except Rejected as error:
         refusal = str(error)
-    job = StoreJobs.on(service).job(summary.job_id) if summary.job_id else None
+    job_id = newest_job_id(visit, summary)
+    job = StoreJobs.on(service).job(job_id) if job_id else None
     names = list(job["workflow"]["tasks"]) if job and job["workflow"] else []
     alone = accepted_starts(visit, summary, [[name] for name in names])
     added = accepted_starts(visit, summary, [[*steps, name] for name in names]) if steps else []
@@ -110,6 +119,7 @@ def _page(visit: PageRequest, steps: list[str], refusal: str = "") -> Response:
         "rerun.html",
         status,
         summary=summary,
+        newest_job_id=job_id,
         names=names,
         only_from={name: start["steps"] for name, start in zip(names, alone, strict=True)},
         also_from={name: start["steps"] for name, start in zip(names, added, strict=False)},

@@ -11,7 +11,7 @@ from common.features.workflows.answers import StepDocument, WorkflowDocument
 from stage5_ops.automation.followers.pages import followers_of
 from stage5_ops.automation.jobs.console.directory_advice import directory_advice
 from stage5_ops.automation.jobs.console.lookup import jobs_of
-from stage5_ops.automation.reruns.pages import Advice, accepted_starts, failed_steps, retry_advice
+from stage5_ops.automation.reruns.pages import Advice, accepted_starts, failed_steps, newest_job_id, retry_advice
 from stage5_ops.automation.reruns.retry_plans import RetryPlan
 from stage5_ops.automation.reruns.retry_question import plan_of
 from stage5_ops.base.runs import Run, RunRef
@@ -73,8 +73,8 @@ class RunActions:
             return Choice()
         found = list(self._of_task(document) if "taskId" in document else self._of_workflow(document, outer))
         actions = [action for action in found if isinstance(action, Action)]
-        if self.run.job_id and not document.get("machine") and self._has_job():
-            path = f"/jobs/{self.run.job_id}?{self.run.ref.kind}={self.run.ref.id}"
+        if self.run.job_id and not document.get("machine") and (job_id := self._job_to_run()):
+            path = f"/jobs/{job_id}?{self.run.ref.kind}={self.run.ref.id}"
             actions.append(Action("again", "jobs.again", "action.again", path, is_link=True))
         if document["status"] not in RETRYABLE:
             return Choice(buttons=actions)
@@ -103,6 +103,13 @@ class RunActions:
     @property
     def _may_repeat(self) -> bool:
         return self.visit.may("operator") and not self.is_left_behind
+
+    def _job_to_run(self) -> str:
+        """Return the id of the run's job, or its new id after a rename; '' if it was removed."""
+        if self._has_job():
+            return self.run.job_id
+        job_id = newest_job_id(self.visit, self.run) if self._may_repeat else ""
+        return job_id if job_id != self.run.job_id else ""
 
     def _has_job(self) -> bool:
         """Return whether the run's job still exists. If that is unknown, it may."""
@@ -183,7 +190,7 @@ class RunActions:
 
     def _newest_steps(self) -> list[str]:
         with suppress(DtsError):
-            job = jobs_of(self.visit).job(self.run.job_id)
+            job = jobs_of(self.visit).job(newest_job_id(self.visit, self.run))
             return list(job["workflow"]["tasks"]) if job and job["workflow"] else []
         return []
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from common.features.workflows.store import StoredWorkflow
 from common.store.tasks import TaskStore
+from stage5_ops.automation.jobs.formerly import heir_of
 
 BATCH = 20
 
@@ -33,5 +34,11 @@ def read_copies(store: TaskStore, run: StoredWorkflow, taken: Collection[str] = 
         last = max(used, default=last)
         if not used:
             break
-    own = [copy for copy in found if copy.job_id == run.job_id and copy.project == run.project]
+    in_project = [copy for copy in found if copy.project == run.project]
+    own = [copy for copy in in_project if _is_same_job(store, copy.job_id, run.job_id)]
     return Copies(own, f"{first_id}-{last + 1}")
+
+
+def _is_same_job(store: TaskStore, job_id: str, other_id: str) -> bool:
+    """A job may have been renamed between two of its runs."""
+    return job_id == other_id or bool(job_id and other_id and heir_of(store, job_id) == heir_of(store, other_id))

@@ -19,7 +19,7 @@ class RerunPlan(TypedDict):
     waived: list[str]
     """The steps that did not succeed, and are left out."""
     approvals: list[str]
-    """The reused steps that ask for a new approval, before the steps after them run."""
+    """The reused steps that have an approval. Because of them, the new run asks for a new one before anything runs."""
     followers: list[str]
     """The jobs that start after a success, directly or through others."""
     warnings: list[str]

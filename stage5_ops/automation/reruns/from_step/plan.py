@@ -20,13 +20,14 @@ from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
 from stage5_ops.automation.jobs.approval import Approval, strictest
 from stage5_ops.automation.jobs.errors import InvalidParams
+from stage5_ops.automation.jobs.formerly import heir_of
 from stage5_ops.automation.jobs.graph import paths_from
 from stage5_ops.automation.jobs.inputs import listed
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.protection import Protection
 from stage5_ops.automation.jobs.references.checks import stored_jobs
 from stage5_ops.automation.jobs.references.runs import filled_in, find
-from stage5_ops.automation.jobs.runs import RunRequest, build_run
+from stage5_ops.automation.jobs.runs import Revision, RunRequest, build_run
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.reruns.from_step.old_run import OldRun, OldStep, name_of_run
 
@@ -58,7 +59,7 @@ class Rerun:
         self._lookup = stored_jobs(store)
         self.old = old
         self.steps = sorted(set(steps))
-        job_id = old.stored.job_id
+        job_id = heir_of(store, old.stored.job_id)
         stored = JobStore(store).get(job_id)
         if not (stored and stored.job.workflow) or Names(store).project(job_id) != old.stored.project:
             english = "the job {} was removed, has moved to another project, or has no steps any more"
@@ -76,7 +77,7 @@ class Rerun:
         self.reused = [name for name in self.kept if name not in self.waived]
         needed = self.before(self.runs)
         self.approvals = {name: found for name in self.kept if name in needed and (found := self._approval_of(name))}
-        """An approval also guards the later steps, so a reused step asks for it again before they run."""
+        """An approval also guards the later steps, so the new run asks for it again; see `guarded_revision`."""
         self.changed = list(filter(self._has_changed, self.reused))
         self._check_other_branches()
         self._check_values()
@@ -85,6 +86,18 @@ class Rerun:
         """Whether an operator's waiver makes the run untrusted, as their edit of the job would."""
         if self.loses_trust:
             self.revision = replace(self.revision, trusted=False)
+
+    @property
+    def guarded_revision(self) -> Revision:
+        """The revision to start. It has the approvals of the reused steps as that of the whole job.
+
+        So one decision covers all that runs, and without it not even a clean-up or an alarm starts.
+        """
+        job = self.revision.job
+        if not self.approvals:
+            return self.revision
+        approval = strictest([*filter(None, [job.approval]), *self.approvals.values()])
+        return replace(self.revision, job=job.model_copy(update={"approval": approval}))
 
     def before(self, steps: Collection[str]) -> set[str]:
         """Return the steps that these need, directly or through others."""

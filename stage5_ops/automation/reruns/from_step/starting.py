@@ -15,7 +15,6 @@ from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.workflow import Workflow
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from stage5_ops.automation.jobs.approval import combined
 from stage5_ops.automation.jobs.references.runs import ResolvedWorkflow
 from stage5_ops.automation.jobs.starting import INVALID, Cause, JobStarter
 from stage5_ops.automation.jobs.values import message_of
@@ -48,7 +47,7 @@ def start_rerun(store: TaskStore, rerun: Rerun, run_id: str, by: str, digest: st
         reuse=partial(_with_reused_steps, rerun),
     )
     request = replace(rerun.request, run_id=run_id, started_by=by, digest=digest)
-    started = JobStarter(store).start_again(rerun.revision, request, cause)
+    started = JobStarter(store).start_again(rerun.guarded_revision, request, cause)
     if started["answer"] == INVALID:
         raise InvalidWorkflow(message_of(started["problems"]))
     if started["answer"] == Answer.FULL:
@@ -84,8 +83,8 @@ def _reused_step(rerun: Rerun, name: str, job: JobRun) -> WorkflowTaskSpec:
         shards=written.shards,
         allow_failure=ended.failure_allowed,
     )
-    own, of_job = rerun.approvals.get(name), rerun.revision.job.approval
-    own_rule = own.rule("shards" if written.shards else "task") if own else None
-    record = replace(job, cause=(), approval=combined(own_rule, of_job.rule("workflow") if of_job else None))
+    # A result stays valid whatever the new decision is. But a waiver is a part of that decision.
+    approval = rerun.revision.job.approval if name in rerun.waived else None
+    record = replace(job, cause=(), approval=approval.rule("workflow") if approval else None)
     trust = Trust(trusted=rerun.revision.trusted and not ended.untrusted)
     return step.as_run(record).with_trust(trust).with_reused_run(rerun.old.ref)

@@ -62,7 +62,7 @@ def test_the_blue_button_continues_a_fixed_job_behind_its_approved_step(office: 
     new, _ = office.runs_of("etl")
     assert office.play(new) == []
     page.open(f"/workflows/{new}")
-    page.shows("#step-migrate", "does not run again")
+    page.shows("#step-migrate", "reused from etl#1")
     office.post("bob", f"tasks/{new}/approve")
     assert office.play(new) == ["deploy"]
 

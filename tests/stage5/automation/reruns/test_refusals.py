@@ -121,8 +121,8 @@ def test_the_approval_of_the_job_is_asked_for_once(office: Pipelines) -> None:
     office.flow("etl", ETL, approval=True)
     new = office.again(old, "load")
     assert office.play(new) == []
-    assert office.refused("ann", "POST", f"tasks/{new}.extract/approve").startswith("403")
-    office.post("bob", f"tasks/{new}.extract/approve")
+    assert office.refused("ann", "POST", f"tasks/{new}.load/approve").startswith("403")
+    office.post("bob", f"tasks/{new}.load/approve")
     assert office.play(new) == ["load"]
 
 
