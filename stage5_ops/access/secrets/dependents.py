@@ -4,22 +4,19 @@ import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
-from common.domain.batches import batches
 from common.domain.status import Status
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import text_field
 from stage5_ops.access.secrets.documents import Dependents
 from stage5_ops.access.secrets.users import notified_projects, secrets_in, users_of
 from stage5_ops.base.job_keys import JobKeys
-from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.jobs import JobHash, read_jobs
 from stage5_ops.base.store.schedules import read_schedules
+from stage5_ops.base.store.tasks import scan_tasks
 from stage5_ops.base.store.waiting_steps import steps_needing
 
-BATCH = 1000
 LISTED_TASKS = 20
 _WAITING = (Status.PENDING, Status.SCHEDULED, Status.DISPATCHED)
 _SECRET_FIELDS = (text_field("secrets"), text_field("secretFiles"))
@@ -93,12 +90,6 @@ def _jobs_run_by(definition: Mapping[str, object]) -> set[str]:
 
 def _waiting_tasks(store: TaskStore, name: str) -> Iterator[str]:
     """Yield the tasks that have not got the secret yet. Only tasks of its own project can name it."""
-    with redis_errors():
-        task_ids = {
-            str(task_id) for status in _WAITING for task_id in store.redis.zrange(store.keys.index(status), 0, -1)
-        }
-    for batch in batches(list(task_ids), BATCH):
-        rows = read_fields(store.redis, map(store.keys.task, batch), _SECRET_FIELDS, strict=False)
-        for task_id, row in zip(batch, rows, strict=True):
-            if any(name in _parse(text).values() for text in row.values() if text):
-                yield task_id
+    for task_id, task in scan_tasks(store, _WAITING, *_SECRET_FIELDS):
+        if any(name in _parse(text).values() for text in task.fields.values() if text):
+            yield task_id

@@ -2,21 +2,18 @@
 
 from typing import Literal
 
-from common.domain.batches import batches
 from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.scope import in_scope
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from common.transports.redis.fields import text_field
 from stage5_ops.agents.enrollment.documents import AffectedTask, RevocationResult, RevokedAgent
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.presence.store import Presence
-from stage5_ops.base.store.field_reads import read_fields
+from stage5_ops.base.store.tasks import scan_tasks
 
-BATCH = 1000
 LISTED_WAITING_TASKS = 20
 _LABELS = text_field("labels")
 _DEFAULT_NAME = "task"
@@ -49,15 +46,12 @@ def revoke(store: TaskStore, agent: str, by: str, *, dry_run: bool) -> Revocatio
 
 def _waiting_for(store: TaskStore, agent: str) -> list[Task]:
     """Return the waiting tasks that only this agent may run. It reads the labels of all waiting tasks."""
-    with redis_errors():
-        pending = list(map(str, store.redis.zrange(store.keys.index(Status.PENDING), 0, -1)))
-    tasks: list[Task] = []
-    for batch in batches(pending, BATCH):
-        rows = read_fields(store.redis, map(store.keys.task, batch), [_LABELS], strict=False)
-        labels = (json_object(row.get(_LABELS.name, "")) for row in rows)
-        pinned = [task_id for task_id, own in zip(batch, labels, strict=True) if own.get(AGENT_LABEL) == agent]
-        tasks += [task for task in store.get_many_or_errors(pinned) if isinstance(task, Task)]
-    return tasks
+    pinned = []
+    for task_id, task in scan_tasks(store, [Status.PENDING], _LABELS):
+        labels = json_object(task.fields.get(_LABELS.name, ""))
+        if labels.get(AGENT_LABEL) == agent:
+            pinned.append(task_id)
+    return [task for task in store.get_many_or_errors(pinned) if isinstance(task, Task)]
 
 
 def _affected(task: Task, next_status: Status) -> AffectedTask:

@@ -3,13 +3,15 @@
 common/store/codec.py converts a whole hash to a Task.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from redis import ResponseError
 
+from common.domain.batches import batches
+from common.domain.status import Status
 from common.features.queries.reader import Progress, decode_progress
 from common.features.stage5.flows.phases import UNRESOLVED
 from common.features.stage5.teams.stored_run import StoredRun
@@ -25,6 +27,8 @@ from common.transports.redis.fields import (
     text_field,
 )
 from stage5_ops.base.store.field_reads import read_fields, read_row
+
+SCAN_BATCH = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,3 +174,14 @@ def read_progress(store: TaskStore, task_id: str) -> Progress | None:
         if status and stub is None:
             return decode_progress(task_id, status, updated_at, attempt)
     return None
+
+
+def scan_tasks(
+    store: TaskStore, statuses: Iterable[Status], *fields: Field[object]
+) -> Iterator[tuple[str, StoredTask]]:
+    """Yield the id and these fields of all tasks with one of these statuses, in batches. Raises Unavailable."""
+    with redis_errors():
+        listed = [store.redis.zrange(store.keys.index(status), 0, -1) for status in statuses]
+    task_ids = list(dict.fromkeys(str(task_id) for ids in listed for task_id in ids))
+    for batch in batches(task_ids, SCAN_BATCH):
+        yield from zip(batch, read_tasks(store, batch, *fields, strict=False), strict=True)

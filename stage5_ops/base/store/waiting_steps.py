@@ -4,14 +4,11 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from common.domain.batches import batches
 from common.domain.status import Status
 from common.features.stage5.flows.steps import REUSE, StepPlan
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from stage5_ops.base.store.tasks import StoredTask, read_tasks
+from stage5_ops.base.store.tasks import StoredTask, scan_tasks
 
-BATCH = 1000
 _FIELDS = (StoredTask.workflow_id, StoredTask.plan_json, StoredTask.child_id)
 
 
@@ -25,20 +22,16 @@ class WaitingStep:
 
 
 def steps_needing(store: TaskStore, job_ids: Collection[str]) -> Iterator[WaitingStep]:
-    """Yield the steps that wait to start one of these jobs. It reads all waiting steps. Raises Unavailable.
+    """Yield the steps that wait to start one of these jobs. It reads all waiting tasks. Raises Unavailable.
 
     A step that names a job with a single task is not among them, because it has a copy of that task.
     """
     if not job_ids:
         return
-    with redis_errors():
-        pending = map(str, store.redis.zrange(store.keys.index(Status.PENDING), 0, -1))
-    step_ids = [task_id for task_id in pending if "." in task_id]
-    for batch in batches(step_ids, BATCH):
-        for task_id, step in zip(batch, read_tasks(store, batch, *_FIELDS, strict=False), strict=True):
-            for job_id in _jobs_needed_by(step):
-                if job_id in job_ids:
-                    yield WaitingStep(task_id, step.workflow_id, job_id)
+    for task_id, step in scan_tasks(store, [Status.PENDING], *_FIELDS):
+        for job_id in _jobs_needed_by(step):
+            if job_id in job_ids:
+                yield WaitingStep(task_id, step.workflow_id, job_id)
 
 
 def _jobs_needed_by(step: StoredTask) -> list[str]:

@@ -11,8 +11,7 @@ from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.open_work.rules.rule_store import RuleStore
 from stage5_ops.base.runs import Run, RunRef
-from stage5_ops.base.store.field_reads import read_fields
-from stage5_ops.base.store.runs import read_workflows
+from stage5_ops.base.store.runs import read_runs, read_workflows
 from stage5_ops.base.store.waiting_steps import steps_needing
 from stage5_ops.history.runs.reader import RunReader
 
@@ -39,10 +38,10 @@ def own_runs(store: TaskStore, job_id: str) -> tuple[Sequence[Run], Sequence[Run
     former_ids = RuleStore(store).former_ids(job_id)
     runs = [run for name in (job_id, *former_ids) for run in reader.unfinished(name)]
     runs.sort(key=attrgetter("created_at"), reverse=True)
-    outer_runs = read_fields(store.redis, (run.ref.key(store.keys) for run in runs), _OUTER_RUN, strict=False)
+    outer_runs = read_runs(store, [run.ref for run in runs], *_OUTER_RUN, strict=False)
     waiting, started = [], []
     for run, outer in zip(runs, outer_runs, strict=True):
-        if run.started_at or any(outer.values()):
+        if run.started_at or any(outer.fields.values()):
             started.append(run)
         else:
             waiting.append(run)
