@@ -31,6 +31,11 @@ class ScriptDumper(yaml.SafeDumper):
         hints: str = super().determine_block_hints(text)
         return f"{self.best_indent}{hints}" if text.startswith("\t") else hints
 
+    def write_literal(self, text: str) -> None:
+        """Write a block without `...` after it, so that people can add a field at the end of the file."""
+        super().write_literal(text)
+        self.open_ended = False
+
     def write_double_quoted(self, text: str, split: bool = True) -> None:
         """Write a text in quotes. If `split` allows it, each line of the text gets its own line."""
         lines = [re.sub(_ESCAPED, self._escape, line) for line in re.findall(r".*\n|.+", text)]

@@ -240,6 +240,13 @@ def test_a_script_with_tabs_or_trailing_spaces_is_a_block(script: str) -> None:
     assert parse_documents(text, "f", InvalidSchedule) == [document]
 
 
+def test_a_field_can_be_added_after_a_script_that_ends_with_an_empty_line() -> None:
+    document = {"task": {"content": "a\n \nb\n\n"}}
+    text = yaml_text([document]) + "every: 1h\n"
+    assert parse_documents(text, "f", InvalidSchedule) == [document | {"every": "1h"}]
+    assert parse_documents(yaml_text([document, document]), "f", InvalidSchedule) == [document, document]
+
+
 def test_a_script_that_no_block_can_hold_still_has_its_lines() -> None:
     document = {"task": {"content": 'if true; then\r\n  echo "对账 🎉"\r\nfi\r\n'}}
     text = yaml_text([document])
