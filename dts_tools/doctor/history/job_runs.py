@@ -50,6 +50,7 @@ def check_job_runs(redis: Redis, keys: Keys) -> Iterator[Violation]:
 def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[Violation]]:
     """Return a function that checks one run, by its id and its hash."""
     revision_of = lru_cache(maxsize=1000)(partial(_revision, redis, keys))
+    reused_in = lru_cache(maxsize=1000)(partial(_reused_steps, redis, keys))
 
     def check(task_id: str, task: Fields) -> Iterator[Violation]:
         if "builtAt" in task:
@@ -58,7 +59,7 @@ def job_run_check(redis: Redis, keys: Keys) -> Callable[[str, Fields], Iterator[
             revision = revision_of(task["job"], int(task["jobRevision"]))
             if "" < revision["until"] < task["createdAt"] and _may_be_pinned(redis, keys, task):
                 revision = revision | {"until": ""}
-            wrong = list(_differences(task_id, task, revision))
+            wrong = list(_differences(task_id, task, revision, reused_in))
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             wrong = [f"it can't be read: {error!r}"]
         for seen in wrong:
@@ -98,7 +99,15 @@ def _revision(redis: Redis, keys: Keys, job_id: str, number: int) -> dict[str, A
     return {"newest": int(newest or number), "spec": spec and json.loads(spec), "since": since, "until": until}
 
 
-def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Iterator[str]:
+def _reused_steps(redis: Redis, keys: Keys, workflow_id: str) -> list[str]:
+    with redis_errors():
+        origin = redis.hget(keys.workflow(workflow_id), "rerunOf")
+    return list(json.loads(origin)["reused"]) if origin else []
+
+
+def _differences(
+    task_id: str, task: Fields, revision: Mapping[str, Any], reused_in: Callable[[str], list[str]]
+) -> Iterator[str]:
     if int(task["jobRevision"]) > revision["newest"]:
         yield f"the job has only {revision['newest']} revisions"
     if not (job := revision["spec"]):
@@ -120,6 +129,8 @@ def _differences(task_id: str, task: Fields, revision: Mapping[str, Any]) -> Ite
         yield from _wrong_reuse(task)
     else:
         yield from _wrong_command(task, spec, job, late)
+        if job.get("workflow") and "approval" not in task:
+            yield from _lacking_approvals(name, job["workflow"]["tasks"], reused_in(task["workflow"]))
         if filled and not spec.get("job"):
             yield from _other_constants(task, spec, params)
 
@@ -128,6 +139,18 @@ def _wrong_reuse(task: Fields) -> Iterator[str]:
     """A step that takes its result from an earlier run has no command to compare, or to approve."""
     if task.get("agent"):
         yield "an agent got a step that only reuses a result"
+
+
+def _lacking_approvals(name: str, steps: Mapping[str, Any], reused: list[str]) -> Iterator[str]:
+    """An approval also guards the later steps, so they need a new one if its step is reused."""
+    guards = {step for step in reused if steps[step].get("approval") is not None}
+    earlier: set[str] = set()
+    newly_found = {name}
+    while guards and newly_found:
+        newly_found = {need for step in newly_found for need in steps[step].get("needs", ())} - earlier
+        earlier |= newly_found
+    for guard in sorted(guards & earlier):
+        yield f"the step follows the reused step {guard}, and lacks a new approval"
 
 
 def _wrong_command(task: Fields, spec: Mapping[str, Any], job: Mapping[str, Any], late: Set[str]) -> Iterator[str]:

@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from dts_tools.cli.root import root
+from dts_tools.doctor.history.job_runs import job_run_check
 from tests.stage5.automation.reruns.conftest import Pipelines
 from tests.stage5.automation.reruns.releases import FIXED, RELEASE, failed_release
 
@@ -37,6 +38,18 @@ def test_the_fixed_step_runs_after_a_new_approval_and_the_migration_is_not_repea
 
     office.post("ann", f"workflows/{new}/retry")
     assert office.asks(f"{new}.deploy")
+
+
+def test_the_history_checker_finds_a_later_step_without_the_new_approval(office: Pipelines) -> None:
+    new = office.again(failed_release(office), "deploy")
+    redis, keys = office.backend.store.redis, office.backend.keys
+    fields = redis.hgetall(keys.task(f"{new}.deploy"))
+    check = job_run_check(redis, keys)
+    assert list(check(f"{new}.deploy", fields)) == []
+
+    del fields["approval"]
+    (violation,) = check(f"{new}.deploy", fields)
+    assert "follows the reused step migrate, and lacks a new approval" in violation.seen
 
 
 @pytest.mark.parametrize("expires", [False, True])
