@@ -260,7 +260,8 @@ def _counts_for_job(store: TaskStore, run: Run) -> bool:
         return scheduled[1] == run.job_id and not scheduled[3]
     if own_schedule_id(store, run.job_id, run.started_by) not in ("", run.job_id):
         return False
-    with suppress(CorruptTask):
+    # A run that can't be read counts, so that no failure is hidden.
+    with suppress(CorruptTask, ArchiveUnavailable):
         if run.ref.kind == "task":
             # The id of a step has a dot, so most tasks need not be read.
             task = store.get(run.ref.id) if "." in run.ref.id else None
