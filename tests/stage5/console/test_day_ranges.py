@@ -7,6 +7,7 @@ from selenium.webdriver import ActionChains, Chrome, Keys
 
 from stage5_ops.automation.jobs.flows.followers import Followers
 from stage5_ops.automation.repairs.backfills.operations import StoreBackfills
+from stage5_ops.automation.repairs.operations import StoreRepairs
 from stage5_ops.automation.repairs.services import Repairer
 from tests.stage5.automation.jobs.flows.stepped import ANN
 from tests.stage5.automation.open_work.days.june import June, june
@@ -184,6 +185,15 @@ def test_a_follower_expects_an_old_day_that_its_leader_is_about_to_do(warehouse:
     backfill(warehouse, "orders", "2026-05-01")
     (expected,) = warehouse.days.day_work("revenue", "2026-05-01")
     assert expected["reason"] == "later"
+
+
+def test_a_follower_still_waits_while_the_repair_of_its_input_is_queued(warehouse: June) -> None:
+    warehouse.fail("orders", june(4))
+    repairs = StoreRepairs.on(warehouse.service)
+    repairs.start_repair([work["key"] for work in repairs.plan_repair()["runs"]], False, ANN)
+
+    (waiting,) = warehouse.work("revenue", 4)
+    assert (waiting["reason"], waiting["waitsFor"]) == ("leader", "orders")
 
 
 def test_a_plan_counts_each_follower_once(warehouse: June, chrome: Chrome, make_api: MakeApi) -> None:

@@ -177,8 +177,10 @@ class Row:
     def _add_unstarted(self, followed: Entry) -> None:
         """Add the work that waits for some work of its leader, or is about to start after it."""
         start_has_failed = self._view.due_starts.get((self.rule.job_id, followed.success))
-        needs_person = followed.work["state"] in NOT_DONE and "inRepair" not in followed.work
-        waits = needs_person and self.rule.created_at <= followed.owed_since
+        # A day that is only queued in a backfill is no fault, but a failed one stays a fault until its repair starts.
+        is_only_queued = "inRepair" in followed.work and followed.work["reason"] != "failed"
+        is_lacking = followed.work["state"] in NOT_DONE and not is_only_queued
+        waits = is_lacking and self.rule.created_at <= followed.owed_since
         piece = follower_piece(self.rule, followed.piece) if waits or start_has_failed is not None else None
         if not (piece and piece.period.day):
             return
