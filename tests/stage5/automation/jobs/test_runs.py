@@ -142,12 +142,14 @@ def test_a_repeated_request_is_the_same_run_whatever_has_changed(
     changes = [
         lambda: monkeypatch.setattr(SystemClock, "time", lambda _: tomorrow),
         *(lambda other=other: put(api, "job", other) for other in (*KINDS, *REFUSING)),
-        lambda: api("DELETE", "/api/v1/jobs/job"),
     ]
     for change in changes:
         change()
         again = api("POST", RUNS, request)
         assert (again.status, again.json) == (200, first.json | {"existed": True})
+    api("DELETE", "/api/v1/jobs/job")
+    again = api("POST", RUNS, request)
+    assert (again.status, again.json) == (200, first.json | {"existed": True, "status": "CANCELLED"})
     assert api("POST", RUNS, request | {"params": DAY}).code == "ID_TAKEN"
     assert len(_runs(api)) == 1
 
