@@ -59,7 +59,9 @@ class Secrets:
         If there is any, it raises Refused with the code SECRET_IN_USE, unless `force` is true. With `dry_run` it
         answers the same, but removes nothing.
         """
-        path, query = item_path(PATH, name), [("force", "true")] * force + [("dryRun", "true")] * dry_run
+        path = item_path(PATH, name)
+        options = {"force": force, "dryRun": dry_run}
+        query = [(option, "true") for option, is_set in options.items() if is_set]
         return if_found(lambda: self._http.ask("DELETE", path, query=query, again=False), self.secrets)
 
     def rotate_secret_key(self) -> Document:

@@ -17,7 +17,11 @@ class ScriptDumper(yaml.SafeDumper):
 
     def represent_text(self, text: str) -> yaml.ScalarNode:
         """Ask for a block if the text has a line break."""
-        style = '"' if _NEEDS_QUOTES.search(text) else "|" if "\n" in text else None
+        style = None
+        if _NEEDS_QUOTES.search(text):
+            style = '"'
+        elif "\n" in text:
+            style = "|"
         return self.represent_scalar("tag:yaml.org,2002:str", text, style)
 
     def analyze_scalar(self, scalar: str) -> ScalarAnalysis:

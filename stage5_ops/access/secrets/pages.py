@@ -47,7 +47,8 @@ def show_secret(visit: PageRequest) -> Response:
 def put_secret(visit: PageRequest) -> Response:
     """Create or change a secret."""
     form, secrets = {field: request.form.get(field, "").strip()[:5000] for field in _SHOWN}, _secrets(visit)
-    name, seen = form["name"], seen_texts()
+    name = form["name"]
+    seen = seen_texts()
     current = next((_texts(secret) for secret in secrets if secret["name"] == name), {})
     if seen and not current:
         return _page(visit, CHANGED_MEANWHILE, secrets, form | {"editing": ""}, wrong=visit.words("merge.removed"))
