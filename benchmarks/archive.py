@@ -26,9 +26,9 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.redis_client.connect import connect
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from dts_tools.course import java
+from dts_tools.course import java, java_build
 from dts_tools.course.course import lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS
 from dts_tools.course.program_files import COPIES
@@ -133,7 +133,7 @@ def generate(parent: Path, folders: int, *, with_java: bool) -> Mapping[str, Poi
 def _built(stage: int, project: Path) -> Path:
     project.mkdir()
     java.write_solution(stage, project)
-    java.build(project / java.JAR)
+    java_build.build(project / java.JAR)
     return project
 
 

@@ -18,7 +18,7 @@ from typing import NamedTuple
 import click
 import psutil
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import load_stages, stage
 from dts_tools.lab.until import WaitTimeout, until

@@ -32,9 +32,9 @@ from common.domain.status import Status
 from common.domain.task import Submission, Task
 from common.executors.context import ExecutorContext
 from common.executors.shell import ShellExecutor
+from common.redis_client.connect import connect
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 
 PLAN = {
     "noop": [

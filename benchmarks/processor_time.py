@@ -20,8 +20,8 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.bench.noop import TYPE, noops
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import load_stages, stage

@@ -11,8 +11,8 @@ from pathlib import Path
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.task import Submission
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from tests.support.sentinels import DURABLE, sentinel_group

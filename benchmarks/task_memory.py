@@ -13,9 +13,9 @@ from common.domain.ids import IdGenerator
 from common.domain.result import Result
 from common.domain.status import Status
 from common.domain.task import Submission
+from common.redis_client.connect import connect
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 
 MANY = 10_000
 

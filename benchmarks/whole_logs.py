@@ -13,8 +13,8 @@ import click
 
 from benchmarks.archive import BATCH, OUTPUT, end_runs, log_text, new_archive
 from common.domain.query import Query
+from common.redis_client.connect import connect
 from common.store.keys import Keys
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
 from dts_tools.lab.profile import Profile

@@ -61,7 +61,7 @@ FENCE_RESTARTS = 0.5
 
 
 class RedisClientFactory:
-    """Creates the Redis clients of one process, like `common.transports.redis.client.connect`."""
+    """Creates the Redis clients of one process, like `common.redis_client.connect.connect`."""
 
     def __init__(self, cluster: Cluster, process: SimulatedProcess, server: str = "redis") -> None:
         self._cluster, self._process = cluster, process

@@ -22,10 +22,10 @@ from common.executors.lookup import custom_types, load_executors
 from common.features.stage5.fields import LARGE_PARAMS, PARAM_FILES
 from common.features.stage5.trust import SANDBOX
 from common.features.upgrades.versions import RETURNS
-from common.messaging.factory import create_bus
 from common.process.failpoints import failpoint
 from common.process.plugins import plugin_packages
 from common.process.service import Service, seconds_until_tick
+from common.queues.factory import create_bus
 from common.registries.factory import create_registry
 from common.rpc import server as rpc_server
 from common.rpc.protocol import dial

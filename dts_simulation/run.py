@@ -28,7 +28,7 @@ from dts_simulation.verdict import SimulationResult, all_checked_for_lateness, a
 from stage5_ops.automation.jobs.flows import item_list
 
 LATE = (
-    *("common.registries.redis_lease", "common.messaging.redis.bus", "stage4_api.api.process"),
+    *("common.registries.redis_lease", "common.queues.redis.bus", "stage4_api.api.process"),
     *("stage5_ops.system.metrics.manager", "stage5_ops.system.problems.scan"),
     "stage5_ops.system.problems.outside.watchdog",
 )

@@ -1,1 +1,1 @@
-"""Registries store which members are live and who leads: in memory, in Redis or in ZooKeeper."""
+"""The implementations of Registry: ZooKeeper, leases in Redis, and memory. factory.py chooses one."""

@@ -8,12 +8,12 @@ from dataclasses import dataclass, field, replace
 from common.clock import Clock, SystemClock
 from common.contracts import Info
 from common.domain.errors import Unavailable
-from common.registries.campaign import Candidacy, Leadership
-from common.registries.expiry import clock_margin
-from common.registries.info import decode
-from common.registries.polling import PollingRegistry, unique_token
-from common.registries.presence import RegistryEntry
-from common.registries.watching import GroupView
+from common.registries.base.campaign import Candidacy, Leadership
+from common.registries.base.expiry import clock_margin
+from common.registries.base.info import decode
+from common.registries.base.polling import PollingRegistry, unique_token
+from common.registries.base.presence import RegistryEntry
+from common.registries.base.watching import GroupView
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,17 +12,17 @@ from redis import Redis
 from common.clock import Clock
 from common.contracts import Info
 from common.domain.status import Answer
-from common.registries.campaign import Candidacy, Leadership
-from common.registries.expiry import clock_margin
-from common.registries.info import decode
-from common.registries.periodic import PeriodicThread
-from common.registries.polling import PollingRegistry, unique_token
-from common.registries.presence import RegistryEntry
-from common.registries.watching import GroupView
+from common.redis_client.connect import ReplicatedClient
+from common.redis_client.subscription import Subscription
+from common.registries.base.campaign import Candidacy, Leadership
+from common.registries.base.expiry import clock_margin
+from common.registries.base.info import decode
+from common.registries.base.periodic import PeriodicThread
+from common.registries.base.polling import PollingRegistry, unique_token
+from common.registries.base.presence import RegistryEntry
+from common.registries.base.watching import GroupView
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import ReplicatedClient
-from common.transports.redis.subscription import Subscription
 
 RECEIVE_TIMEOUT = 0.3
 """How long one step listens, in seconds. It is short, so that a shutdown is noticed soon."""

@@ -7,9 +7,9 @@ from contextlib import closing
 from common.domain.errors import Unavailable
 from common.features.upgrades.formats import needs_migration
 from common.process.plugins import Hook
+from common.redis_client.connect import connect
 from common.settings import Settings
 from common.store.keys import Keys
-from common.transports.redis.client import connect
 
 log = logging.getLogger("dts.migration")
 

@@ -13,8 +13,8 @@ from weakref import ref
 from common.clock import Clock
 from common.domain.status import IN_PROGRESS
 from common.process.service import Service, seconds_until_tick
+from common.redis_client.key_watch import KeyWatch
 from common.store.keys import Keys
-from common.transports.redis.key_watch import KeyWatch
 
 POLL_INTERVAL = 4.0
 """Seconds between two polls of the store. A lost notification delays work for at most that long."""

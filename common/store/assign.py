@@ -12,12 +12,12 @@ from typing import NamedTuple
 from common.domain.attempt import Attempt
 from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import Task
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import BaseWriter, ScriptInput, decode_answers, encode_epoch
 from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from common.store.reasons import encode_placement_reason_id, encode_wait_reason
 from common.text.phrases import encode_phrases, values_of
-from common.transports.redis.client import redis_errors
 
 EVICTION_TTL = 86_400
 """Seconds for which an evicted boot is remembered. No process should be suspended for longer."""

@@ -19,15 +19,15 @@ from common.domain.status import IN_PROGRESS, Answer
 from common.domain.task import Task
 from common.domain.task_limits import LONGEST_BACKOFF
 from common.features import store_hooks
+from common.redis_client.connect import redis_errors
+from common.redis_client.hashes import read_hashes
+from common.redis_client.replication import await_replicas
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.codec import decode_task
 from common.store.keys import Keys
 from common.store.reasons import decode_entry, decode_wait_reason, raise_if_refused
 from common.store.scripts import Scripts
 from common.text.phrases import decode_phrases, with_phrases
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
-from common.transports.redis.replication import await_replicas
 
 log = logging.getLogger(__name__)
 

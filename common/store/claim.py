@@ -6,13 +6,13 @@ from typing import Any
 from common.domain.attempt import Attempt, FinishedAttempt
 from common.domain.status import Answer, Status
 from common.domain.task import Task
+from common.redis_client.connect import LONGEST_BLOCK
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import ScriptInput, join_inputs
 from common.store.pipelining import Pipelined
 from common.store.report import decode_reports
 from common.store.scripts import ScriptCall
 from common.store.start import MAX_VALUE_BYTES_PER_REPLY, StartOperations, decode_grants, pairs_to_dict
-from common.transports.redis.client import LONGEST_BLOCK
 
 
 class ClaimOperations(StartOperations):

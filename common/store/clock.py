@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from common.redis_client.connect import redis_errors
 from common.store.base import BaseWriter, milliseconds
-from common.transports.redis.client import redis_errors
 
 CLOCK_JUMP_THRESHOLD = 60.0
 """A change of the clock by up to this many seconds does not count as a jump."""

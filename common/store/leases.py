@@ -7,10 +7,10 @@ from redis.exceptions import ResponseError
 
 from common.domain.errors import DuplicateAgent
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.text.phrases import encode_phrases
-from common.transports.redis.client import redis_errors
 
 
 class Leases:

@@ -14,11 +14,11 @@ from common.domain.result import Result
 from common.domain.status import ANSWERS, STATUSES, Answer, Status
 from common.domain.task_fields import MAX_TIMEOUT
 from common.features import store_hooks
+from common.redis_client.when_full import write_when_full
 from common.store.base import BaseWriter, ScriptInput, decode_answers, join_inputs, milliseconds
 from common.store.pipelining import Pipelined
 from common.store.progress import encode_progress_argument
 from common.store.scripts import ScriptCall
-from common.transports.redis.when_full import write_when_full
 from dts_client.status import warning_documents
 
 

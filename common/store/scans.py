@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from common.domain.status import Status
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.clock import ClockOperations
-from common.transports.redis.client import redis_errors
 
 MAX_KEYS_PER_CALL = 5000
 """The most keys that one script call deletes, because Redis serves no other client meanwhile."""

@@ -16,13 +16,13 @@ from common.domain.status import ANSWERS, Answer, Status
 from common.domain.task import DependencyResult, Task
 from common.domain.tracing import remember_trace, trace_id_of
 from common.features import store_hooks
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.base import ScriptInput, decode_answers, milliseconds
 from common.store.codec import decode_task
 from common.store.dependencies import DEPENDENCY_RESULTS_FIELD, encode_dependency_results, mark_if_truncated
 from common.store.keys import Keys
 from common.store.report import ReportOperations
-from common.transports.redis.client import redis_errors
 
 log = logging.getLogger(__name__)
 

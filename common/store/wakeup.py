@@ -2,9 +2,9 @@
 
 from redis import Redis
 
+from common.redis_client.blocking import BlockingCommands
+from common.redis_client.connect import LONGEST_BLOCK, redis_errors
 from common.store.keys import Keys
-from common.transports.redis.blocking import BlockingCommands
-from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 
 class WakeupSignal:

@@ -11,7 +11,7 @@ from contextlib import closing, contextmanager
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
-from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
+from common.queues.kafka.client.connections import KafkaConnections, Topic, end_offsets
 
 WITHIN = 10.0
 """The time limit for an answer, in seconds."""

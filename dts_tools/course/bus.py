@@ -10,9 +10,9 @@ from kafka.admin import MemberToRemove
 from common.domain.attempt import FinishedAttempt
 from common.domain.errors import BadMessage, Unavailable
 from common.domain.messages import Dispatch, StartedAttempt, StatusUpdate, Update
-from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, HOUR, STATUS_TOPIC, inbox_topic, status_topic
-from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.internals import Consumer
+from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, HOUR, STATUS_TOPIC, inbox_topic, status_topic
+from common.queues.kafka.client.connections import KafkaConnections, Topic
+from common.queues.kafka.client.internals import Consumer
 
 AGENTS = tuple(f"agent-{number}" for number in (1, 2))
 """The agents that a check may start."""

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import HOLDINGS, Finding, Findings
 from dts_tools.doctor.scanning import scan_members
 from dts_tools.doctor.task_data import BY, TaskInspector

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from redis import Redis
 
 from common.domain.status import FINAL
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import GIVEN_UP, LETTERS, RETENTION, Finding
 
 LATE = 600.0

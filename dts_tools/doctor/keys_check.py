@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.keyspace import Key, KeyKind, KeySpace
 from dts_tools.doctor.orphans import OrphanCheck
 from dts_tools.doctor.rules import FOREIGN, KINDS, Finding, Findings

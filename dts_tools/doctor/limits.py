@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from redis import Redis
 
 from common.domain.status import IN_PROGRESS
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import LIMITS, Finding, Findings
 from dts_tools.doctor.task_data import BY
 

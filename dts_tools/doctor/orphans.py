@@ -5,8 +5,8 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.keyspace import Key
 from dts_tools.doctor.rules import LEFTOVERS, REQUESTS, Finding
 from dts_tools.doctor.task_data import TaskData

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from redis import Redis
 
 from common.domain.batches import batches
-from common.transports.redis.client import redis_errors
+from common.redis_client.connect import redis_errors
 
 STEP = 500
 """How many elements Redis reads in one step."""

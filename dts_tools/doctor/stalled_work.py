@@ -11,8 +11,8 @@ from redis import Redis
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
 from common.features.queries.reader import TaskReader
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.rules import ENDLESS, HELD, KEPT, LEASES, OVERDUE, PARKED, UNPLACED, UNREACHABLE, Finding
 from dts_tools.doctor.scanning import scan_members
 from dts_tools.doctor.task_data import TaskData, TaskInspector

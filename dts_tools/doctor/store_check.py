@@ -10,9 +10,9 @@ from redis import Redis
 from common.clock import Clock
 from common.domain.batches import batches
 from common.features.upgrades.versions import PROJECTS
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE as PROMOTED_AT_ONCE
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.agent_lists import AgentListCheck
 from dts_tools.doctor.counts import count_findings
 from dts_tools.doctor.keys_check import KeyCheck

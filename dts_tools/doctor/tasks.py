@@ -7,8 +7,8 @@ from redis import Redis
 
 from common.domain.batches import batches
 from common.domain.status import IN_PROGRESS
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.indexes import check_indexes
 from dts_tools.doctor.orphans import OrphanCheck
 from dts_tools.doctor.rules import HASHES, HISTORIES, Finding, Findings

@@ -82,7 +82,7 @@ def test_a_full_agent_still_belongs_to_its_customers() -> None:
         (chosen,) = place(strategy, customer, held={full: SLOTS, busy: SLOTS - 1})
         assert chosen == busy, (
             f"{customer} has {full}, which is full, and {busy}, which has a free slot. Its task went to {chosen}. "
-            "Compare `candidates` with `candidates.members` in common/contracts.py."
+            "Compare `candidates` with `candidates.members` in common/contracts/roles/strategy.py."
         )
 
 

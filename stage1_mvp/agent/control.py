@@ -4,8 +4,8 @@ from redis import Redis
 
 from common.clock import Clock
 from common.process.service import Service
+from common.redis_client.subscription import Subscription
 from common.store.core import CoreStore
-from common.transports.redis.subscription import Subscription
 from stage1_mvp.agent.running_tasks import RunningAttempts
 
 POLL_INTERVAL = 1.0

@@ -15,10 +15,10 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.admission.admit import admit_new_tasks, why_id_is_foreign
 from common.features.basic_store import BasicStore
-from common.messaging.redis.list import RedisListQueue
 from common.process.failpoints import failpoint
 from common.process.logs import log_by_outcome
 from common.process.service import INTERRUPTIBLE_WAIT, Service, interrupt_of
+from common.queues.redis.list import RedisListQueue
 from common.startup.resources import Resources
 from dts_client.status import Submitted
 

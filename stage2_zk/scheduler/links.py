@@ -11,8 +11,8 @@ from functools import partial
 from common.clock import Clock
 from common.domain.errors import Unavailable, Unready
 from common.process.service import Service
+from common.redis_client.when_full import write_nothing
 from common.startup.resources import Resources
-from common.transports.redis.when_full import write_nothing
 
 log = logging.getLogger("dts.links")
 

@@ -11,10 +11,10 @@ from redis import Redis
 from common.domain.attempt import Attempt
 from common.domain.status import Answer, Status
 from common.features.stage5.trust import SHARED
+from common.redis_client.connect import redis_errors
+from common.redis_client.hashes import read_hashes
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
 
 STARTABLE_STATUSES = (Status.SCHEDULED, Status.DISPATCHED)
 

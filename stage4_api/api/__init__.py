@@ -1,1 +1,1 @@
-"""task-api: the REST API. It has no store of its own, but calls a task-manager."""
+"""task-api: the REST API. It has no store, but calls a task-manager. The four required routes are in tasks.py."""

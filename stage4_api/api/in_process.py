@@ -19,11 +19,11 @@ from common.domain.ids import IdGenerator
 from common.process.plugins import plugin_module, plugin_packages
 from common.service.tasks import TaskService
 from dts_client.http import Document, Http, encoded, error_of_problem
-from stage4_api.api import problems
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_body, parse_path, parse_query
-from stage4_api.api.routes import Context, Reply, Request, Route, encode_json
-from stage4_api.api.task_watcher import HintedWatcher
+from stage4_api.api.handling import problems
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import parse_body, parse_path, parse_query
+from stage4_api.api.handling.routes import Context, Reply, Request, Route, encode_json
+from stage4_api.api.handling.task_watcher import HintedWatcher
 
 BY = "cli"
 """The caller's name in the histories of tasks and in the audit log."""

@@ -8,7 +8,7 @@ from common.process.service import Service
 from common.service.tasks import TaskService
 from common.startup.member import RegisteredProcess
 from common.startup.resources import Resources
-from stage4_api.api.server import ApiServer
+from stage4_api.api.serving.server import ApiServer
 
 log = logging.getLogger("dts.api")
 

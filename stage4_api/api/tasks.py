@@ -20,11 +20,11 @@ from common.features.queries.answers import TaskChange, TaskDocument
 from common.features.queries.documents import task_document
 from common.process.logs import log_by_outcome
 from common.service.store_service import StoreService
-from stage4_api.api import models, requests
-from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
-from stage4_api.api.long_polling import preferred_wait, wait_for_task
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.problems import (
+from stage4_api.api.handling import models, requests
+from stage4_api.api.handling.idempotency import IDEMPOTENCY_KEY, idempotency_key
+from stage4_api.api.handling.long_polling import preferred_wait, wait_for_task
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.problems import (
     ALREADY_FINAL,
     BAD_QUERY,
     CORRUPT_TASK,
@@ -40,8 +40,8 @@ from stage4_api.api.problems import (
     Problem,
     task_not_found,
 )
-from stage4_api.api.retry_notes import RetryNotes, with_done_by
-from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling.retry_notes import RetryNotes, with_done_by
+from stage4_api.api.handling.routes import Body, Context, Reply, Request, ResponseSpec, retry_once
 
 log = logging.getLogger("dts.api.tasks")
 

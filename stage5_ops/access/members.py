@@ -12,7 +12,7 @@ from stage5_ops.access.tokens.operations import REVOKED, StoreTokens
 from stage5_ops.access.tokens.store import IN_PROJECTS, TokenStore
 
 if TYPE_CHECKING:
-    from stage4_api.api.access import AccessControl
+    from stage4_api.api.security.access import AccessControl
 
 
 class Member(NamedTuple):

@@ -6,8 +6,8 @@ from urllib.parse import quote
 
 from flask import Response
 
-from stage4_api.api.problems import TOO_MANY_STREAMS, Problem
-from stage4_api.api.routes import Context
+from stage4_api.api.handling.problems import TOO_MANY_STREAMS, Problem
+from stage4_api.api.handling.routes import Context
 
 AS_ATTACHMENT = {
     "Content-Type": "application/octet-stream",

@@ -10,7 +10,7 @@ from typing import NamedTuple, Self
 from urllib.parse import quote
 
 from common.domain.errors import BadSetting
-from common.transports.redis.replication import AUTO, REPLICAS_OPTION
+from common.redis_client.replication import AUTO, REPLICAS_OPTION
 
 PASSWORD = "store-password"  # noqa: S105  a file's name
 """The file in `keys` with the password of all Valkeys and Sentinels."""

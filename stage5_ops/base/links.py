@@ -127,9 +127,9 @@ class YieldingReader(Service):
 
 def _create_kafka_request(resources: Resources) -> Callable[[], None]:
     # Imported here, because loading the Kafka client takes time.
-    from common.messaging.kafka.access import kafka_access
-    from common.messaging.kafka.reach import ask_each_broker
-    from common.transports.kafka.client import KafkaConnections
+    from common.queues.kafka.access import kafka_access
+    from common.queues.kafka.client.connections import KafkaConnections
+    from common.queues.kafka.reach import ask_each_broker
 
     settings = resources.settings
     # Connections of its own, so that its wait for a silent broker delays no other service.

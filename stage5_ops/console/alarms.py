@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 
 from common.domain.errors import STORE_ERROR
 from common.features.queries.overview import Agent
+from common.redis_client.errors import is_disk_full
 from common.text.phrases import id_of
 from common.text.timestamps import to_seconds_or_none
-from common.transports.redis.errors import is_disk_full
 from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.base.overview import FullOverview, LateDocument
 from stage5_ops.base.problems import ProblemDocument, ProblemKind

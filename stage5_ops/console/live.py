@@ -6,8 +6,8 @@ from typing import Any
 from flask import Response, request, stream_with_context
 
 from common.domain.errors import DtsError
-from stage4_api.api.problems import BAD_REQUEST, Problem
-from stage4_api.api.routes import Context, encode_json
+from stage4_api.api.handling.problems import BAD_REQUEST, Problem
+from stage4_api.api.handling.routes import Context, encode_json
 from stage5_ops.console.caching_service import Stale, reset_deadline, stale
 from stage5_ops.console.page_request import Console, PageRoute
 from stage5_ops.console.render_cache import SPACING

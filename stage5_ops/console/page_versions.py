@@ -6,7 +6,7 @@ from common.clock import Clock
 from common.domain.errors import DtsError
 from common.features.audit.entry import AuditQuery
 from common.service.tasks import TaskService
-from stage4_api.api.routes import encode_json
+from stage4_api.api.handling.routes import encode_json
 from stage5_ops.base.overview import FullOverview, full_overview
 
 SYSTEM_FOR = 2.0

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from stage4_api.api.problems import FORBIDDEN, Problem
+from stage4_api.api.handling.problems import FORBIDDEN, Problem
 from stage5_ops.console.page_request import PageRequest
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime
 
 from common.features.schedules.timetable import load_zone
-from stage4_api.api.problems import BAD_QUERY, Problem
+from stage4_api.api.handling.problems import BAD_QUERY, Problem
 
 
 def named_zone(fields: Mapping[str, str]) -> str:

@@ -10,10 +10,10 @@ from common.clock import SystemClock
 from common.contracts import Registry
 from common.domain.errors import BadSetting, Unready
 from common.features.upgrades.formats import FORMAT, read_format
+from common.redis_client.connect import connect
 from common.registries.factory import create_registry
 from common.settings import Settings
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from stage5_ops.base.target import ANSWER_WITHIN
 from stage5_ops.history.archive.handle import archive_of
 from stage5_ops.history.archive.reading.store import open_store

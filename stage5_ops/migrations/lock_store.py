@@ -9,10 +9,10 @@ from common.domain.errors import Unavailable, Unready
 from common.domain.status import Answer
 from common.features.upgrades.formats import FORMAT
 from common.features.upgrades.versions import NUMBERED_FORMAT
+from common.redis_client.connect import redis_errors
 from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 
 LOCK_SECONDS = 6.0
 """For how long the lock outlasts a process that was killed."""

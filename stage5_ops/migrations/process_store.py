@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 
 
 @dataclass(frozen=True, slots=True)

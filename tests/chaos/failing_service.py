@@ -2,8 +2,8 @@
 
 import time
 
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from tests.chaos.faults import FaultKind, InjectedFault, Injector
 from tests.chaos.load import answered
 from tests.chaos.messages.on_call import OnCall

@@ -8,9 +8,9 @@ from pathlib import Path
 from kafka import TopicPartition
 from redis import Redis
 
-from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
+from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
+from common.queues.kafka.client.connections import KafkaConnections, end_offsets
 from common.store.tasks import TaskStore
-from common.transports.kafka.client import KafkaConnections, end_offsets
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.lab.until import until
 from tests.support.live_files import paths_in

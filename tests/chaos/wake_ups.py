@@ -3,8 +3,8 @@
 import time
 
 from common.features.queries.overview import AGENT_LABEL
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_tools.lab.until import until
 from tests.chaos.faults import WITHIN, FaultKind, InjectedFault, Injector
 from tests.chaos.load import Load, answered

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from common.transports.tls import Tls
+from common.tls import Tls
 from dts_client.clock import SystemClock
 from dts_client.errors import NotAllowed, NotConnected, Unanswered, Untrusted
 from dts_client.http import Http

@@ -32,9 +32,9 @@ def test_a_program_submits_waits_for_cancels_and_repeats_workflows(backend: ApiB
 def test_waiting_cancelling_and_retrying_never_read_all_tasks_of_a_large_workflow(
     backend: ApiBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("stage4_api.api.workflows.MAX_TASKS", 1)
+    monkeypatch.setattr("stage4_api.api.more_routes.workflows.MAX_TASKS", 1)
     monkeypatch.setattr("dts_client.workflows.LARGE", 1)
-    monkeypatch.delattr("stage4_api.api.workflows._read_with_tasks")
+    monkeypatch.delattr("stage4_api.api.more_routes.workflows._read_with_tasks")
     with Client(backend.url) as dts:
         dts.submit_workflow(TASKS, "w")
         for answer in (dts.cancel_workflow("w"), dts.wait_for_workflow("w")):

@@ -11,10 +11,10 @@ from common.features.stage5.jobs.answers import JobRunDocument
 from common.features.workflows.answers import StepDocument, WorkflowDocument
 from dts_client.apply_types import ApplyBody, ApplyReport, ChangedObject, SourceFile
 from dts_client.artifacts import FileList
-from stage4_api.api import models
-from stage4_api.api.audit import AuditEntry
-from stage4_api.api.schedule_models import ScheduleListed
-from stage4_api.api.workflow_models import WorkflowShown, WorkflowStep
+from stage4_api.api.handling import models
+from stage4_api.api.more_routes.audit import AuditEntry
+from stage4_api.api.more_routes.schedule_models import ScheduleListed
+from stage4_api.api.more_routes.workflow_models import WorkflowShown, WorkflowStep
 from stage5_ops.automation.apply.models import AppliedChange, AppliedFile, ApplyRequest, ApplyResult
 from stage5_ops.automation.approvals.answers import CoveredTask, RequestDocument
 from stage5_ops.automation.approvals.routes import ApprovalRequest, ApprovedCommand

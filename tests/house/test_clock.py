@@ -27,7 +27,7 @@ from common.domain.ids import IdGenerator
 from common.domain.task import Submission
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 
 store = TaskStore(connect(sys.argv[1], answer_within=60), Keys())
 (submitted,) = store.submit([Submission.of(content="true")], "tester", IdGenerator(SystemClock()))

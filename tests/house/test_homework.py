@@ -64,9 +64,10 @@ def test_grading_runs_the_handed_in_files_where_they_can_do_no_harm(tmp_path: Pa
 
 def test_grading_names_why_tests_could_not_run_and_takes_a_patch_from_windows(tmp_path: Path) -> None:
     (tmp_path / "shards.py").write_text("import a_missing_library")
-    lines = (ROOT / "common/contracts.py").read_text().splitlines(keepends=True)
+    path = "common/contracts/queue.py"
+    lines = (ROOT / path).read_text().splitlines(keepends=True)
     changed = [*lines, "raise RuntimeError('patched')\n"]
-    patch = "".join(difflib.unified_diff(lines, changed, "a/common/contracts.py", "b/common/contracts.py"))
+    patch = "".join(difflib.unified_diff(lines, changed, f"a/{path}", f"b/{path}"))
     (tmp_path / "field.patch").write_text(patch, newline="\r\n")
     shards, _, field = grade(tmp_path, "--no-sandbox").stdout.splitlines()
     assert shards.endswith("1 error (ModuleNotFoundError: No module named 'a_missing_library')")

@@ -17,8 +17,8 @@ from dts_tools.cli import pause_notes
 from dts_tools.cli.connection import IN_PROCESS_HTTP
 from dts_tools.course import sandboxed
 from dts_tools.doctor.history import archived
-from stage4_api.api import access
 from stage4_api.api.in_process import InProcessHttp
+from stage4_api.api.security import access
 from stage5_ops.access.login.access import create_logins
 from stage5_ops.access.tokens.access import TokenCache
 from stage5_ops.agents.sandbox.tools import ToolSandbox

@@ -14,11 +14,11 @@ from tests.support.doc_pages import ROOT
 pytestmark = pytest.mark.long
 
 USED = {
-    "stage4_api/api/server.py": {
+    "stage4_api/api/serving/server.py": {
         "gunicorn.workers.gthread": "_DEFER",
         "gunicorn.workers.gthread:PollableMethodQueue": "_queue",
     },
-    "common/transports/kafka/internals.py": {
+    "common/queues/kafka/client/internals.py": {
         "kafka:KafkaAdminClient": "_controller_id _send_request_to_controller",
         "kafka:KafkaConsumer": "_coordinator _fetcher",
         "kafka:KafkaProducer": "_closed _sender",
@@ -33,7 +33,7 @@ USED = {
             "_connect _connection_routine _expand_client_hosts _invoke _read _read_socket _socket _submit"
         ),
     },
-    "common/transports/redis/internals.py": {
+    "common/redis_client/internals.py": {
         "redis:Connection": "_sock",
         "redis:SSLConnection": "_wrap_socket_with_ssl",
     },

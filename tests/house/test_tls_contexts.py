@@ -34,8 +34,8 @@ def calls_without_context(name: str) -> Iterator[str]:
 
 
 def test_no_other_source_builds_a_context() -> None:
-    assert files_with(BUILDS_A_CONTEXT) == {"dts_client/tls.py", "common/transports/tls.py"}, "call `trusting`"
-    for_servers = re.findall(rf"(?:{BUILDS_A_CONTEXT}).*", sources()["common/transports/tls.py"])
+    assert files_with(BUILDS_A_CONTEXT) == {"dts_client/tls.py", "common/tls.py"}, "call `trusting`"
+    for_servers = re.findall(rf"(?:{BUILDS_A_CONTEXT}).*", sources()["common/tls.py"])
     assert for_servers == ["create_default_context(ssl.Purpose.CLIENT_AUTH)"]
 
 

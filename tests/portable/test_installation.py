@@ -12,7 +12,7 @@ from packaging import tags
 from packaging.markers import Marker
 from packaging.utils import parse_wheel_filename
 
-from common.transports.redis.binary import wheel_binary
+from common.redis_client.binary import wheel_binary
 from tests.support.doc_pages import ROOT
 from tests.support.macos import run_on_macos
 

@@ -78,7 +78,7 @@ GUARDS = (
     ),
     Guard(
         "unsettled messages are delivered again",
-        "common/messaging/redis/list.py",
+        "common/queues/redis/list.py",
         (("for message_id, body in in_flight.items())", "for message_id, body in ())"),),
         _crashing("kill-push-received"),
     ),

@@ -10,7 +10,7 @@ from common.domain.errors import Unready
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.ports import free_ports
 from dts_tools.lab.servers.redis import redis_url
 from dts_tools.lab.until import until

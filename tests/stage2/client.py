@@ -4,8 +4,8 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
 from common.domain.task import Submission, Task
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from tests.support.shared_stage import keys_of

@@ -13,7 +13,7 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import Dispatch
 from common.domain.status import Status
 from common.domain.task import Task
-from common.messaging.redis.list import RedisDispatches, RedisListQueue
+from common.queues.redis.list import RedisDispatches, RedisListQueue
 from common.store.assign import Assignment
 from common.store.keys import Keys
 from stage1_mvp.agent.inbox import LOST_GRANT_CHECK_INTERVAL

@@ -8,9 +8,9 @@ from uuid import uuid4
 
 import pytest
 
-from common.messaging.kafka.bus import DAY, KafkaBus
+from common.queues.kafka.bus import DAY, KafkaBus
+from common.queues.kafka.client.connections import KafkaConnections
 from common.text.timestamps import from_datetime
-from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from stage3_kafka.scheduler.scans.agent_queues import QueueJanitor

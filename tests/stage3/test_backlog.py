@@ -11,10 +11,10 @@ import pytest
 from common.clock import SystemClock
 from common.contracts import Bus
 from common.domain.status import Status
-from common.messaging.kafka.bus import STATUS_TOPIC, KafkaBus
+from common.queues.kafka.bus import STATUS_TOPIC, KafkaBus
+from common.queues.kafka.client.connections import KafkaConnections
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.leases import Leases
-from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from tests.stage2.client import Client

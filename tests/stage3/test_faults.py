@@ -15,7 +15,7 @@ from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Answer, Status
 from common.domain.task import Submission, Task
-from common.transports.kafka.client import KafkaConnections
+from common.queues.kafka.client.connections import KafkaConnections
 from dts_tools.lab.stages import RoleCounts
 from dts_tools.lab.until import until
 from tests.stage2.client import Client
@@ -164,7 +164,7 @@ def test_an_invalid_update_is_put_aside_and_the_others_are_applied(client: Clien
 
 
 def letters(client: Client) -> list[str]:
-    from common.messaging.dead_letters import open_dead_letters
+    from common.queues.dead_letters import open_dead_letters
 
     keepers = open_dead_letters(client.redis, client.store.keys, client.cluster.environment["DTS_KAFKA"])
     found = [letter.body for keeper in keepers for letter in keeper.newest(100)]

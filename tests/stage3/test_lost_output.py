@@ -7,8 +7,8 @@ from kafka.admin import ConfigResource
 
 from common.domain.attempt import LogChunk
 from common.domain.messages import LogUpdate
-from common.messaging.kafka.bus import LOG_TOPIC, KafkaBus
-from common.transports.kafka.client import KafkaConnections, Topic, end_offsets
+from common.queues.kafka.bus import LOG_TOPIC, KafkaBus
+from common.queues.kafka.client.connections import KafkaConnections, Topic, end_offsets
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from stage3_kafka.manager.log_writer import LogWriter

@@ -13,7 +13,7 @@ from common.domain.ids import IdGenerator
 from common.domain.messages import LogUpdate, ReturnedAttempt, StartedAttempt, StatusUpdate, Update
 from common.domain.result import Reason, failure, success
 from common.domain.status import Answer, Status
-from common.messaging.memory import MemoryBroker, MemoryQueue
+from common.queues.memory import MemoryBroker, MemoryQueue
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from stage3_kafka.manager.log_writer import LogWriter

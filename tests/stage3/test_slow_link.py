@@ -14,7 +14,7 @@ from common.domain.attempt import FinishedAttempt, LogChunk
 from common.domain.errors import Unanswered
 from common.domain.messages import LogUpdate, StatusUpdate
 from common.domain.result import success
-from common.transports.kafka.client import REQUEST_TIMEOUT
+from common.queues.kafka.client.connections import REQUEST_TIMEOUT
 from stage1_mvp.agent.outbox import Outbox
 from stage1_mvp.agent.running_tasks import RunningAttempt
 from stage1_mvp.agent.safety.spool import Spool

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from common.domain.task import Task
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from tests.support.journal import Journal

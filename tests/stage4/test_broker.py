@@ -15,7 +15,7 @@ from kafka.producer.sender import Sender
 
 from common.domain.errors import Unavailable
 from common.domain.status import Status
-from common.transports.kafka.client import KafkaConnections
+from common.queues.kafka.client.connections import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import StartFailed
 from dts_tools.lab.stages import RoleCounts, stage

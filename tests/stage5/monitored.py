@@ -12,8 +12,8 @@ from urllib.request import urlopen
 from redis import Redis
 
 from common.domain.task import Submission
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import until

@@ -8,7 +8,7 @@ from typing import Any
 
 from redis import Redis
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.ports import LOOPBACK
 from tests.support.servers import SharedDatabase
 

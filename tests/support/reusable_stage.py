@@ -6,7 +6,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.launch import is_server
 from dts_tools.lab.home import ClusterMember

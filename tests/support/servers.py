@@ -10,7 +10,7 @@ import pytest
 from fakeredis import FakeRedis
 from redis import Redis
 
-from common.transports.redis.client import ANSWER_WITHIN, CLIENT_OPTIONS, connect
+from common.redis_client.connect import ANSWER_WITHIN, CLIENT_OPTIONS, connect
 from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 from dts_tools.lab.ports import LOOPBACK, free_ports, is_free
 from dts_tools.lab.servers.redis import redis_answers, redis_command

@@ -6,9 +6,9 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
+from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
+from common.queues.kafka.client.connections import KafkaConnections
 from common.store.keys import Keys
-from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts, StageSpec, stage
 

@@ -7,7 +7,7 @@ import ssl
 import threading
 from collections.abc import Iterator
 
-from common.transports.tls import Tls
+from common.tls import Tls
 from dts_tools.lab.ports import LOOPBACK
 from tests.support.certificates import CertificateFiles
 

@@ -1,7 +1,7 @@
 """Trims the audit log by time and size."""
 
+from common.redis_client.connect import redis_errors
 from common.store.clock import ClockOperations
-from common.transports.redis.client import redis_errors
 
 
 class AuditRetention(ClockOperations):

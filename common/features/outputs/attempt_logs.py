@@ -21,9 +21,9 @@ from common.domain.output import (
 )
 from common.domain.responses import LARGEST_RESULT, LogPage
 from common.domain.status import IN_PROGRESS, Status
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
 from dts_client.text import encoding_of_parts
 
 STATE = ("status", "attempt", "logBytes", "outputLimit", "outputEncoding", "liveTail", "sealedLogs")

@@ -17,9 +17,9 @@ from common.domain.task import Task
 from common.features.outputs.attempt_logs import LogReader
 from common.features.stage5.secret_values import MASKED
 from common.features.stage5.trust import gives
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from dts_client.marks import plain_returned
 
 PAGE = 1_048_576

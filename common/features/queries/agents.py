@@ -10,8 +10,8 @@ from common.features.queries.epochs import EpochConflict
 from common.features.queries.hold import Hold, read_hold
 from common.features.stage5.teams.projects import Ownership
 from common.features.stage5.teams.store import read_ownerships
+from common.redis_client.connect import redis_errors
 from common.store.base import BaseReader
-from common.transports.redis.client import redis_errors
 
 
 class AgentReader(BaseReader):

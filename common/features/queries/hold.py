@@ -9,11 +9,11 @@ from typing import Any
 from redis import Redis
 
 from common.features.queries.overview import RestoreHold
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,8 +12,8 @@ from common.features.stage5.teams.indexes import Projects
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
 from common.features.upgrades.versions import PROJECTS
+from common.redis_client.connect import redis_errors
 from common.store.clock import ClockOperations
-from common.transports.redis.client import redis_errors
 
 MINUTE = 60
 RETENTION = 86_400

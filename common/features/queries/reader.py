@@ -19,9 +19,9 @@ from common.features.queries.waiting import WaitingReader, seconds_or_never
 from common.features.stage5.teams.indexes import Projects, RunScope, with_scope
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
+from common.redis_client.connect import redis_errors
 from common.store.base import decode_valid_tasks
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 
 
 class Progress(NamedTuple):

@@ -13,10 +13,10 @@ from common.domain.query import Query, function_of, has_field_filters, names_fun
 from common.domain.status import IN_PROGRESS
 from common.domain.task import Task
 from common.features.stage5.teams.indexes import ProjectIndexes, scope_of
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.name_patterns import matches
 from common.text.phrases import phrase
-from common.transports.redis.client import redis_errors
 from dts_client.param_texts import has_params
 
 COUNTED = 5000

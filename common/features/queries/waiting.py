@@ -16,6 +16,7 @@ from common.features.stage5.rate_waits import next_start, rate_of_line, rate_rea
 from common.features.stage5.teams.indexes import PROJECT_SCRIPTS, ProjectIndexes
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
+from common.redis_client.connect import redis_errors
 from common.store.base import decode_valid_tasks
 from common.store.codec import PLACEMENT_FIELDS, decode_for_placement
 from common.store.dependencies import describe_dependency_wait, describe_limit_wait
@@ -25,7 +26,6 @@ from common.store.scripts import Scripts
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, decode_phrases, phrase
 from common.text.timestamps import from_ms, to_seconds_or_none
-from common.transports.redis.client import redis_errors
 
 SEEN_WITHIN = 25
 """Within how many seconds the leading scheduler checks a task again that it has parked."""

@@ -11,10 +11,10 @@ from redis import Redis
 from common.domain.errors import DtsError
 from common.features.queries.reader import Progress, TaskReader, decode_progress
 from common.features.stage5.output_pace import SMALL_FLEET, WATCHED_FOR
+from common.redis_client.connect import LONGEST_BLOCK, redis_errors
 from common.store.base import milliseconds
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 
 END, CHANGE = "end", "change"
 """The kinds of watch: for the task's end, and for its next change or output."""

@@ -11,7 +11,7 @@ from common.features.stage5.jobs.approval_reports import has_open_request
 from common.features.stage5.run_warnings import Warnings, decode_warnings, steps_without_machines, task_warnings
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status, workflow_warnings
 from common.features.workflows.store import WorkflowOperations
-from common.transports.redis.client import redis_errors
+from common.redis_client.connect import redis_errors
 
 DEPTHS = (3, 50, 1000)
 """How many entries of a schedule's history to read. If they lack the last result, the next larger number is read."""

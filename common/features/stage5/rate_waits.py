@@ -11,12 +11,12 @@ from common.domain.batches import batches
 from common.features.stage5.rates import Rate
 from common.features.stage5.run_warnings import two_rates
 from common.features.stage5.teams.projects import without_project_prefix
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.text.durations import rough_duration
 from common.text.phrases import encode_phrases, in_sequence, phrase
-from common.transports.redis.client import redis_errors
 
 
 class RateWait(NamedTuple):

@@ -5,9 +5,9 @@ from redis import Redis
 from common.domain.errors import Outdated
 from common.features.upgrades.versions import NUMBERED_FORMAT
 from common.process.release import release
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
 
 FORMAT = 9
 """The format that this release reads and writes."""

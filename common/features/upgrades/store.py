@@ -9,9 +9,9 @@ from common.domain.errors import Rejected
 from common.domain.status import Answer
 from common.features.upgrades.versions import JOINED_AGENTS, PAUSES, PROJECTS, STAGE_5_FEATURES, STEPS
 from common.process.release import release
+from common.redis_client.connect import redis_errors
 from common.store.base import milliseconds
 from common.store.clock import ClockOperations, ClockReading
-from common.transports.redis.client import redis_errors
 
 UPGRADE = "`dts docs upgrade` explains it"
 _STEP_FIELDS = "a step with params, onlyIf, allowFailure, forEach, atOnce, stopAfter, requireAll or a list in onEach"

@@ -9,10 +9,10 @@ from common.features.stage5.run_warnings import LEFT_OUT, REQUIRED, encode_warni
 from common.features.stage5.trust import callers_trust, kinds_refused
 from common.features.workflows.expansion import Agent, AgentSelection
 from common.features.workflows.workflow import Workflow
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_none
-from common.transports.redis.client import redis_errors
 
 EXPECTED_FOR = 7 * 86_400
 """For how many seconds an absent agent is expected back, unless it is a joined agent.

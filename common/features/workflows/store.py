@@ -44,6 +44,9 @@ from common.features.workflows.rollbacks import order_fields
 from common.features.workflows.rollouts import NOT_REACHED, OTHER_SKIPS
 from common.features.workflows.steps import display_name
 from common.features.workflows.workflow import Workflow
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field, mark_field, optional_field, text_field
+from common.redis_client.when_full import write_when_full
 from common.store.base import decode_answers
 from common.store.codec import decode_error, encode_submission
 from common.store.progress import PROGRESS_FIELDS, decode_stored_progress
@@ -51,9 +54,6 @@ from common.store.reasons import decode_refusal
 from common.store.script_entries import return_unwritten_entries, take_entries
 from common.text.formatting import json_object
 from common.text.phrases import Phrase, phrase
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field, mark_field, optional_field, text_field
-from common.transports.redis.when_full import write_when_full
 from dts_client.status import Submitted
 
 MEMBER_FIELDS = (

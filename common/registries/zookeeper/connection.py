@@ -16,7 +16,7 @@ from kazoo.protocol.connection import CLOSE_RESPONSE, ConnectionHandler
 from kazoo.protocol.serialization import Connect, Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
-from common.transports.tls import connection_context
+from common.tls import connection_context
 
 SILENCE_IN_ENSEMBLE = 1 / 4
 """The part of a session after which an idle client pings, and after which it leaves a server that owes a reply.

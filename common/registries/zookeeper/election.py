@@ -8,8 +8,8 @@ import re
 from collections.abc import Callable
 
 from common.clock import Clock
-from common.registries.campaign import Leadership
-from common.registries.polling import unique_token
+from common.registries.base.campaign import Leadership
+from common.registries.base.polling import unique_token
 from common.registries.zookeeper.client import Node, ZooKeeperClient
 
 VALID_SESSION_FRACTION = 2 / 3

@@ -18,12 +18,12 @@ from kazoo.exceptions import NodeExistsError, NoNodeError
 
 from common.clock import Clock
 from common.contracts import Info
-from common.registries.campaign import Candidacy
-from common.registries.expiry import clock_margin
-from common.registries.info import decode
-from common.registries.polling import PollingRegistry
-from common.registries.presence import RegistryEntry
-from common.registries.watching import GroupView
+from common.registries.base.campaign import Candidacy
+from common.registries.base.expiry import clock_margin
+from common.registries.base.info import decode
+from common.registries.base.polling import PollingRegistry
+from common.registries.base.presence import RegistryEntry
+from common.registries.base.watching import GroupView
 from common.registries.zookeeper.client import REQUEST_TIMEOUT, Node, Session, Watch, ZooKeeperClient
 from common.registries.zookeeper.election import Election, election_nodes, leader_of, raise_epochs
 

@@ -12,10 +12,10 @@ from redis.exceptions import NoScriptError, ResponseError
 from common.domain.errors import DtsError, Unanswered
 from common.domain.output import as_bytes
 from common.domain.status import FINAL
+from common.redis_client.connect import redis_errors
+from common.redis_client.replication import ReplicatedClient, run_confirmed, run_script
 from common.store.keys import Keys
 from common.store.scripts.linker import Line, link, snapshot
-from common.transports.redis.client import redis_errors
-from common.transports.redis.replication import ReplicatedClient, run_confirmed, run_script
 
 READING = frozenset(
     {
@@ -57,7 +57,7 @@ class Scripts:
     """Calls the scripts on one Redis. Safe to share between threads; each call is one round trip.
 
     If the client waits for replicas, an answer means that the replicas have the change too
-    (common.transports.redis.replication).
+    (common.redis_client.replication).
     """
 
     def __init__(self, redis: Redis, keys: Keys, folder: str = __name__, *, only_read: bool = False) -> None:

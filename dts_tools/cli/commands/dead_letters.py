@@ -12,7 +12,7 @@ from dts_tools.cli.options import json_option, server_option
 from dts_tools.output.console import Cell, on_terminal, print_details, print_json, print_note, print_table
 
 if TYPE_CHECKING:
-    from common.messaging.dead_letters import AllDeadLetters, DeadLetter
+    from common.queues.dead_letters import AllDeadLetters, DeadLetter
     from dts_tools.cli.connection import Backend
 
 
@@ -125,7 +125,7 @@ def drop(ctx: click.Context, numbers: Sequence[int], all_of_them: bool, redis_ur
 
 @contextmanager
 def _opened(ctx: click.Context, redis_url: str | None) -> Iterator[tuple[Backend, AllDeadLetters]]:
-    from common.messaging.dead_letters import AllDeadLetters, open_dead_letters
+    from common.queues.dead_letters import AllDeadLetters, open_dead_letters
     from dts_tools.cli.connection import backend
 
     with backend(ctx, redis_url) as connection:

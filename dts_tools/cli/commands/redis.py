@@ -35,7 +35,7 @@ def redis(words: tuple[str, ...], as_json: bool, redis_url: str | None) -> None:
     """
     from redis.exceptions import ResponseError
 
-    from common.transports.redis.client import connect, redis_errors
+    from common.redis_client.connect import connect, redis_errors
     from dts_tools.cli.connection import settings_for
 
     if words[0].upper() in ENDLESS:

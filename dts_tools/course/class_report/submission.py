@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from dts_tools.course import java
+from dts_tools.course import java_build
 from dts_tools.course.class_report.stage_run import StageResult, StageRun
 from dts_tools.course.copies import copies_of
 from dts_tools.course.course import STAGES, Lesson, lessons
@@ -152,7 +152,7 @@ class Submission:
 
     def _missing_jar(self, run: StageRun) -> Path | None:
         try:
-            jars = java.outdated_jars(StudentFolder(self.folder / run.programs))
+            jars = java_build.outdated_jars(StudentFolder(self.folder / run.programs))
         except OSError, NoFolder, BadFolder:
             return None
         return next((jar for jar in jars if not is_file(jar)), None)

@@ -101,5 +101,5 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-SOURCE = SourceRef("stage4_api/api/problems.py", "REFUSED")
+SOURCE = SourceRef("stage4_api/api/handling/problems.py", "REFUSED")
 STEP = Step("refused", check, show, (SOURCE,), API)

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 from rich.console import Console
 
-from dts_tools.course import java
+from dts_tools.course import java, java_build
 from dts_tools.course.copies import hide_copies_from_pytest
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
@@ -163,7 +163,7 @@ def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOpti
 def _build(course: CourseSession) -> None:
     """Build the student's outdated jars, so that a check judges the current sources. Raises BadFolder."""
     try:
-        jars = java.outdated_jars(course.folder)
+        jars = java_build.outdated_jars(course.folder)
     except NoFolder:
         return
     texts = load("dts_tools.course", course.language)
@@ -174,7 +174,7 @@ def _build(course: CourseSession) -> None:
             click.echo(texts("java.stale", file=name), err=True)
         else:
             click.echo(texts("java.building", file=name), err=True)
-            java.build(jar)
+            java_build.build(jar)
 
 
 def _as_json(course: CourseSession, one: Lesson) -> ExitCode:

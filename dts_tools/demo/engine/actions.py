@@ -11,11 +11,11 @@ from typing import Any, ClassVar, Protocol
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import StartedAttempt, StatusUpdate
 from common.domain.result import Reason, failure
+from common.redis_client.connect import redis_errors
 from common.store.assign import Assignment
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.names import STATUS_TOPIC, ScenarioNames
 from dts_tools.demo.engine.responses import RecordedResponse
 from dts_tools.demo.engine.slow_machine import wait_until

@@ -11,8 +11,8 @@ from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.status import IN_PROGRESS
 from common.features.queries.reader import TaskReader
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.demo.engine.worlds import World
 from dts_tools.doctor.history.leftovers import Leftovers, check_leftovers

@@ -15,7 +15,7 @@ REDIS_CLI = "redis-cli"
 DEFAULT_PORT = 6379
 UNKNOWN_MANAGER = '"$MANAGER"'
 STATUS_TOPIC, HEARTBEAT_TOPIC = "task-status-update-topic", "agent-heartbeat-topic"
-"""The topics in common/messaging/kafka/bus.py, without a namespace."""
+"""The topics in common/queues/kafka/bus.py, without a namespace."""
 
 
 class ScenarioNames:

@@ -8,9 +8,9 @@ from typing import Any
 from common.contracts import Registry
 from common.domain.errors import Unavailable
 from common.domain.status import Status
+from common.redis_client.connect import redis_errors
 from common.rpc.providers import TASK_MANAGER, provider_group
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.metrics import METRICS, scrape
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.problems import read_problems

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 from common.contracts import Traffic
 from common.domain.errors import Unavailable
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.demo.engine.snapshot import MessageSnapshot, PartitionSnapshot, TopicSnapshot
 from dts_tools.demo.engine.worlds import World
 from dts_tools.lab.cluster.bus_tap import BusTap
@@ -27,8 +27,8 @@ def read_topics(world: World, keys: Keys, agents: Sequence[str]) -> Sequence[Top
 
 def _in_kafka(tap: BusTap, agents: Sequence[str]) -> list[TopicSnapshot]:
     # Imported here, because the other profile does not need the Kafka client.
-    from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC, agent_of
-    from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX
+    from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC, agent_of
+    from common.queues.kafka.queue import DEAD_LETTER_SUFFIX
 
     partitions = tap.partitions()
     if partitions is None:

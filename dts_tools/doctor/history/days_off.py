@@ -15,9 +15,9 @@ from redis import Redis
 from common.domain.errors import InvalidSchedule
 from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import Timing
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I27, Violation
 from dts_tools.doctor.history.schedule_times import ScheduleHistory
 

@@ -10,9 +10,9 @@ from redis import Redis
 
 from common.domain.status import Verb
 from common.features.queries.hold import read_hold
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I19, Violation
 from dts_tools.doctor.history.records import TaskRecords
 

@@ -16,8 +16,8 @@ from common.features.stage5.flows.shared_values import PARTS, PLACEHOLDER
 from common.features.stage5.flows.steps import REUSE
 from common.features.stage5.trust import SHARED
 from common.features.workflows.expansion import MACHINE, SHARD, SHARDS
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_client.marks import plain
 from dts_tools.doctor.history.invariants import I22, Violation
 from dts_tools.doctor.history.reader import BATCH

@@ -12,9 +12,9 @@ from redis import Redis
 from common.domain.status import Verb
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership
 from common.features.stage5.teams.store import read_ownerships
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.holds import HoldPeriod
 from dts_tools.doctor.history.invariants import I42, Violation
 from dts_tools.doctor.history.records import TaskRecords

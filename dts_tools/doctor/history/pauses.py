@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I53, Violation
 from dts_tools.doctor.history.reader import TaskRecordsReader
 

@@ -12,8 +12,8 @@ from redis import Redis
 
 from common.domain.status import Verb
 from common.features.stage5.rates import Rate
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.holds import HoldPeriod, restores_before
 from dts_tools.doctor.history.invariants import I51, Violation
 from dts_tools.doctor.history.records import TaskRecords

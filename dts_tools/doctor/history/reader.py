@@ -17,9 +17,9 @@ from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership
 from common.features.stage5.teams.store import read_ownerships, read_projects
 from common.features.stage5.trust import REFUSE
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds, to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchivedTask, ArchiveRecords
 from dts_tools.doctor.history.liveness import AvailableAgents
 from dts_tools.doctor.history.records import Group, StoredApproval, StoredTask, TaskRecords, entries_of, late_marks_of

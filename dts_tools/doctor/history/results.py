@@ -8,9 +8,9 @@ from redis import Redis
 from common.domain.result import CHARGED, NOT_STARTED
 from common.domain.retry_time import RetryTime, decode_retry_time
 from common.domain.status import Status, Verb
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I9, I10, Violation
 from dts_tools.doctor.history.records import Entry, TaskRecords
 

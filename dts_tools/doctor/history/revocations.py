@@ -9,9 +9,9 @@ from contextlib import suppress
 from redis import Redis
 
 from common.domain.status import Verb
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I21, Violation
 from dts_tools.doctor.history.records import TaskRecords

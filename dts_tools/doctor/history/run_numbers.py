@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I37, Violation
 from dts_tools.doctor.history.reader import BATCH
 from dts_tools.doctor.scanning import scan_members

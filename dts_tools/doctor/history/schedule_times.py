@@ -15,8 +15,8 @@ from common.features.schedules.schedule import Schedule
 from common.features.schedules.stage5 import stored_calendars
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import WorkingDays, format_time, parse_time
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.fault_periods import FaultPeriods
 from dts_tools.doctor.history.invariants import I16, Violation
 

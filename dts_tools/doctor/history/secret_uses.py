@@ -18,10 +18,10 @@ from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.jobs.rewording import differ_only_in_texts
 from common.features.stage5.trust import ORIGIN
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.name_patterns import matches
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.archived import ArchiveRecords
 from dts_tools.doctor.history.invariants import I23, Violation
 from dts_tools.doctor.history.reader import TaskRecordsReader

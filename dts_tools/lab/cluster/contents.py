@@ -34,7 +34,7 @@ def contents_of(home: Home) -> Contents | None:
 def _count(url: str) -> Contents | None:
     from redis.exceptions import RedisError
 
-    from common.transports.redis.client import connect
+    from common.redis_client.connect import connect
 
     anywhere, tasks, schedules = Keys("*"), 0, 0
     try:

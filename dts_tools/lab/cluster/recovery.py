@@ -32,8 +32,8 @@ def forget_epoch(state: LocalClusterState) -> None:
     With another profile or ZooKeeper ensemble, epochs may be smaller than the stored one, and no task would start.
     """
     if {"redis", "scheduler"} <= {member.role for member in state.members}:
+        from common.redis_client.connect import connect, redis_errors
         from common.store.keys import Keys
-        from common.transports.redis.client import connect, redis_errors
 
         settings = launch.settings(state)
         with connect(settings.redis_url) as redis, redis_errors():

@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from common.transports.kafka.bootstrap import bootstrap
-from common.transports.kafka.client import KafkaConnections, Topic
-from common.transports.kafka.errors import kafka_errors
-from common.transports.kafka.internals import Consumer
+from common.queues.kafka.client.bootstrap import bootstrap
+from common.queues.kafka.client.connections import KafkaConnections, Topic
+from common.queues.kafka.client.errors import kafka_errors
+from common.queues.kafka.client.internals import Consumer
 
 
 class ReadOnlyConnections(KafkaConnections):

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from kafka import TopicPartition
 from kafka.admin import OffsetSpec
 
-from common.messaging.kafka.bus import (
+from common.queues.kafka.bus import (
     DISPATCH_TOPIC,
     HEARTBEAT_TOPIC,
     LOG_TOPIC,
@@ -15,10 +15,10 @@ from common.messaging.kafka.bus import (
     STATUS_TOPIC,
     status_topic,
 )
-from common.messaging.kafka.queue import DEAD_LETTER_SUFFIX
-from common.transports.kafka.client import REQUEST_TIMEOUT
-from common.transports.kafka.errors import kafka_errors
-from common.transports.kafka.internals import Consumer
+from common.queues.kafka.client.connections import REQUEST_TIMEOUT
+from common.queues.kafka.client.errors import kafka_errors
+from common.queues.kafka.client.internals import Consumer
+from common.queues.kafka.queue import DEAD_LETTER_SUFFIX
 from dts_tools.lab.kafka_view.connections import ReadOnlyConnections
 from dts_tools.lab.kafka_view.summaries import summarize
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from common.domain.attempt import FinishedAttempt
 from common.domain.messages import MARKER, Heartbeat, LogUpdate, StartedAttempt, StatusUpdate, Update, decode_order
 from common.domain.status import Status
-from common.messaging.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
+from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
 
 LONGEST = 100
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from common.domain.errors import Unavailable
 from common.process.linux import is_linux
-from common.transports.redis.binary import path_binary, wheel_binary
+from common.redis_client.binary import path_binary, wheel_binary
 from dts_tools.lab.errors import MissingServer
 from dts_tools.lab.home import ClusterMember
 from dts_tools.lab.ports import LOOPBACK
@@ -89,7 +89,7 @@ def redis_url(port: int, password: str = "") -> str:
 
 def redis_answers(port: int, pid: int, password: str = "") -> bool:
     """Return whether the server on `port` is process `pid`, has loaded its data and answers."""
-    from common.transports.redis.client import connect, redis_errors
+    from common.redis_client.connect import connect, redis_errors
 
     # Another program may listen on the port, and never answer.
     with connect(redis_url(port, password), repeats=0, answer_within=0.5) as client:

@@ -5,8 +5,8 @@ from itertools import chain, islice
 
 from common.clock import Clock
 from common.contracts import Candidate
+from common.redis_client.key_watch import KeyWatch
 from common.store.keys import Keys
-from common.transports.redis.key_watch import KeyWatch
 
 MAX_AGENTS_WITHOUT_WATCH = 16
 """Up to this many agents, counting all their tasks costs less than asking for notifications."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from common.domain.errors import DtsError, Rejected, Unavailable
-from stage4_api.api.problems import LOGIN_REFUSED, UNKNOWN_GROUP, Problem, problem_from_error
+from stage4_api.api.handling.problems import LOGIN_REFUSED, UNKNOWN_GROUP, Problem, problem_from_error
 
 
 class ProviderUnavailable(Unavailable):

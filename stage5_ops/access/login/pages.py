@@ -14,7 +14,7 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, Unavailable
 from common.text.timestamps import to_seconds
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.access.login.access import current_login
 from stage5_ops.access.login.errors import LoginRefused, ProviderRefused, ProviderUnavailable, problem_of
 from stage5_ops.access.login.sessions.pages import SESSION_PAGES

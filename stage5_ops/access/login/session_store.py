@@ -7,10 +7,10 @@ from typing import Any
 from common.domain.status import Answer
 from common.features.operations.declarations import Document
 from common.features.stage5.teams.store import Project, read_projects
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.login.documents import RoleFields, StoredSession
 from stage5_ops.access.login.identity import person_id
 from stage5_ops.access.login.keys import LoginKeys

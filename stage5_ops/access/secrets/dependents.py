@@ -7,8 +7,8 @@ from contextlib import suppress
 from common.domain.status import Status
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import text_field
 from stage5_ops.access.secrets.documents import Dependents
 from stage5_ops.access.secrets.users import notified_projects, secrets_in, users_of
 from stage5_ops.base.job_keys import JobKeys

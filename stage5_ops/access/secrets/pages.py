@@ -9,7 +9,7 @@ from common.domain.errors import Rejected
 from common.features.operations.declarations import role_of
 from common.text.pairs import parse_labels
 from common.text.phrases import phrase
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.access.secrets.documents import ListedSecret
 from stage5_ops.access.secrets.flaws import trimmed
 from stage5_ops.access.secrets.models import SecretChange, check_name

@@ -10,10 +10,10 @@ from pydantic import BaseModel, ConfigDict, Field
 from common.domain.errors import Rejected
 from common.text.syntax.json_reader import load_json
 from common.text.syntax.values import BadSyntax, DuplicateKey
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, NOT_JSON, SECRET_IN_USE, SECRET_REFUSED, Problem
-from stage4_api.api.requests import Condition, json_body
-from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND, NOT_JSON, SECRET_IN_USE, SECRET_REFUSED, Problem
+from stage4_api.api.handling.requests import Condition, json_body
+from stage4_api.api.handling.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec
 from stage5_ops.access.secrets.documents import RemovedSecret, RotationState, SecretList, StoredSecret, named_dependents
 from stage5_ops.access.secrets.models import MAX_VALUE, NAME, SecretChange
 from stage5_ops.access.secrets.operations import StoreSecrets

@@ -13,11 +13,11 @@ from common.domain.errors import Rejected, Unavailable
 from common.domain.status import Answer
 from common.features.stage5.teams.names import Names
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_of_name
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import from_seconds
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.keys import SecretKeys
 
 MAX_SECRETS = 2000

@@ -6,8 +6,8 @@ from typing import Any
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from common.rpc.privacy import is_declared_private, is_local_peer, is_private
-from stage4_api.api.hosts import is_local
-from stage4_api.api.https import TlsConnection
+from stage4_api.api.security.hosts import is_local
+from stage4_api.api.serving.https import TlsConnection
 from stage5_ops.access.proxies import PROXY_ADDRESS
 
 _NETWORKS = "dts.private_networks"

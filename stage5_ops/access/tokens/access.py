@@ -15,7 +15,7 @@ from common.domain.errors import DtsError, Unavailable
 from common.domain.tracing import as_server
 from common.process.tokens import Token, hash_secret
 from common.service.tasks import TaskService
-from stage4_api.api.access import StoredTokens
+from stage4_api.api.security.access import StoredTokens
 from stage5_ops.access.tokens.operations import StoreTokens
 from stage5_ops.access.tokens.store import SECRET, token_of
 

@@ -7,12 +7,12 @@ from pathlib import Path
 from common.clock import SystemClock
 from common.domain.errors import Rejected
 from common.domain.ids import IdGenerator
+from common.redis_client.connect import connect
 from common.service.store_service import StoreService
 from common.service.tasks import TaskService
 from common.startup.limits import limits_of
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from stage5_ops.access.tokens import operations
 from stage5_ops.access.tokens.documents import PublicToken, WantedRights
 from stage5_ops.access.tokens.places import STORE_COLUMNS, Row

@@ -5,7 +5,7 @@ import logging
 from common.domain.errors import Unavailable
 from common.process.service import PAUSE_AFTER_ERROR, SLEEP_UNTIL_WOKEN, Service
 from common.service.tasks import TaskService
-from stage4_api.api.access import AccessControl
+from stage4_api.api.security.access import AccessControl
 from stage5_ops.access.tokens.operations import StoreTokens
 
 log = logging.getLogger("dts.tokens")

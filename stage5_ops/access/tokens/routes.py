@@ -7,11 +7,11 @@ from pydantic import Field
 from common.domain.errors import NeedsAdmin, NeedsProject, Rejected
 from common.features.stage5.teams.projects import PROJECT_ID
 from common.process.tokens import NAME, jobs_of_role
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND, OPEN_API, TOKEN_REFUSED, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec
 from stage5_ops.access.tokens.documents import NewLink, PublicLink, PublicToken
 from stage5_ops.access.tokens.operations import StoreTokens, issue, issue_link, revoke
 from stage5_ops.access.tokens.places import STORED_NAME

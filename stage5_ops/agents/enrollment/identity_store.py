@@ -9,10 +9,10 @@ from redis import Redis
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer, Status
+from common.redis_client.connect import redis_errors
 from common.store.base import Limits, milliseconds
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
 from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import MAX_LABELS, LabelChange

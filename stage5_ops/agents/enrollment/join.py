@@ -4,9 +4,9 @@ from pydantic import ConfigDict, Field
 
 from common.domain.errors import BadSetting
 from common.features.operations.declarations import retry_once
-from stage4_api.api.problems import JOIN_REFUSED, NAME_TAKEN, TOO_MANY_AGENTS, Problem, ProblemType
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, Route
+from stage4_api.api.handling.problems import JOIN_REFUSED, NAME_TAKEN, TOO_MANY_AGENTS, Problem, ProblemType
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, Route
 from stage5_ops.agents.enrollment.models import AGENT_ID
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.enrollment.token_format import JoinToken

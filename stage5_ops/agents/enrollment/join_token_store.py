@@ -8,11 +8,11 @@ from redis import Redis
 
 from common.domain.status import Answer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.text.timestamps import to_seconds
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.agents.enrollment.documents import ListedJoinToken
 from stage5_ops.agents.enrollment.keys import EnrollmentKeys
 from stage5_ops.agents.enrollment.models import NewJoinToken

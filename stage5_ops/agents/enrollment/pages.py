@@ -13,8 +13,8 @@ from common.features.operations.declarations import retry_once, role_of
 from common.process.release import release
 from common.text.pairs import parse_labels
 from common.text.phrases import phrase
-from stage4_api.api.problems import LABELS_REFUSED, NOT_FOUND, Problem
-from stage4_api.api.requests import chosen_project, parse_path
+from stage4_api.api.handling.problems import LABELS_REFUSED, NOT_FOUND, Problem
+from stage4_api.api.handling.requests import chosen_project, parse_path
 from stage5_ops.agents.enrollment.install_source import UNKNOWN, install_source, recorded_origin
 from stage5_ops.agents.enrollment.join_command import choose_url, join_command, ssh_host, url_problem
 from stage5_ops.agents.enrollment.models import MAX_USES, LabelChange, NewJoinToken

@@ -6,9 +6,9 @@ from common.domain.status import Answer, Status
 from common.domain.task import Task
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.scope import in_scope
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.fields import text_field
 from stage5_ops.agents.enrollment.documents import AffectedTask, RevocationResult, RevokedAgent
 from stage5_ops.agents.enrollment.identity_store import Identities
 from stage5_ops.agents.presence.store import Presence

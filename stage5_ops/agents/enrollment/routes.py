@@ -5,11 +5,11 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.status import Answer
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, LABELS_REFUSED, NOT_FOUND, TOKEN_REFUSED, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.agents.enrollment.documents import EnrolledAgent, IssuedJoinToken, ListedJoinToken, RevokedAgent
 from stage5_ops.agents.enrollment.join import JOIN
 from stage5_ops.agents.enrollment.models import AGENT_ID, LabelChange, NewJoinToken

@@ -5,7 +5,7 @@ from functools import partial
 from flask import Response, request
 
 from common.features.operations.declarations import role_of
-from stage4_api.api.requests import parse_path
+from stage4_api.api.handling.requests import parse_path
 from stage5_ops.agents.enrollment.operations import Enrollment
 from stage5_ops.agents.ownership.operations import VERBS, MachineOwners, change_machine
 from stage5_ops.agents.ownership.routes import project_or_problem

@@ -6,10 +6,10 @@ from pydantic import Field
 
 from common.domain.status import Answer
 from common.features.operations.declarations import operation_of
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, MACHINE_REFUSED, NOT_FOUND, Problem
-from stage4_api.api.requests import ClientCondition, json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, MACHINE_REFUSED, NOT_FOUND, Problem
+from stage4_api.api.handling.requests import ClientCondition, json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.agents.enrollment.models import AGENT_ID
 from stage5_ops.agents.ownership.operations import Changed, Loan, MachineOwners, change_machine
 

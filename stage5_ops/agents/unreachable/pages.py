@@ -4,8 +4,8 @@ from flask import Response, request
 
 from common.features.operations.declarations import retry_once, role_of
 from common.text.phrases import phrase
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_path
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import parse_path
 from stage5_ops.agents.unreachable.documents import LostAgent, is_refused, task_count
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute

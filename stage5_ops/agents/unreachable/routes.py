@@ -2,10 +2,10 @@
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import AGENT_CONNECTED, NOT_FOUND, Problem
-from stage4_api.api.requests import Condition
-from stage4_api.api.routes import ResponseSpec
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import AGENT_CONNECTED, NOT_FOUND, Problem
+from stage4_api.api.handling.requests import Condition
+from stage4_api.api.handling.routes import ResponseSpec
 from stage5_ops.agents.unreachable.documents import LostAgent, is_refused
 from stage5_ops.agents.unreachable.operations import LostAgents
 from stage5_ops.agents.unreachable.texts import still_connected

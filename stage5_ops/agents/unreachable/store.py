@@ -5,12 +5,12 @@ from redis import Redis
 from common.domain.batches import batches
 from common.domain.status import Answer, Status
 from common.features.queries.overview import UnreachableAgent
+from common.redis_client.connect import redis_errors
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.assign import EVICTION_TTL
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask
 

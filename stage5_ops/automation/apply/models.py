@@ -7,9 +7,9 @@ from pydantic import Field, GetPydanticSchema, model_validator
 from common.service.diff import FieldChange
 from dts_client.apply_types import Effective
 from dts_client.bundle_format import ID
-from stage4_api.api.requests import Condition
-from stage4_api.api.routes import ApiModel
-from stage4_api.api.schedule_models import EffectiveValues
+from stage4_api.api.handling.requests import Condition
+from stage4_api.api.handling.routes import ApiModel
+from stage4_api.api.more_routes.schedule_models import EffectiveValues
 
 Action = Literal["create", "change", "delete"]
 _Path = Annotated[str, Field(max_length=1000)]

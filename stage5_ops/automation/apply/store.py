@@ -1,8 +1,8 @@
 """ApplyLock: the lock in Redis that lets only one `dts apply` run at a time."""
 
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.apply.keys import lock_key
 
 

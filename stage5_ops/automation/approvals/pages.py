@@ -10,8 +10,8 @@ from flask import Response, request
 
 from common.domain.errors import InvalidTask
 from common.features.operations.declarations import retry_once, role_of
-from stage4_api.api.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
-from stage4_api.api.requests import parse_path
+from stage4_api.api.handling.problems import BAD_REQUEST, INVALID_BODY, Problem, task_not_found
+from stage4_api.api.handling.requests import parse_path
 from stage5_ops.automation.approvals.answers import ApprovalOutcome
 from stage5_ops.automation.approvals.operations import LONGEST_COMMENT, StoreApprovals
 from stage5_ops.automation.approvals.routes import request_of

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 from common.domain.status import Status
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import read_projects
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.approvals.keys import waiting_key
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 

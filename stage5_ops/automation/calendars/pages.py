@@ -12,8 +12,8 @@ from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.text.decoding import trimmed
 from common.text.phrases import find_phrase, phrase
-from stage4_api.api.problems import BAD_QUERY, Problem
-from stage4_api.api.routes import retry_once
+from stage4_api.api.handling.problems import BAD_QUERY, Problem
+from stage4_api.api.handling.routes import retry_once
 from stage5_ops.automation.calendars.documents import CalendarShown
 from stage5_ops.automation.calendars.editing import MARKS, Mark, changed, marked, parse_days
 from stage5_ops.automation.calendars.expiry import utc_day

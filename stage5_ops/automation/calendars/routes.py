@@ -8,12 +8,12 @@ from common.domain.rights import Role
 from common.domain.status import Answer
 from common.features.schedules.timetable import ID
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from stage4_api.api import problems
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import Condition
-from stage4_api.api.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling import problems
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import Condition
+from stage4_api.api.handling.routes import ApiModel, Body, Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.automation.calendars.documents import CalendarListed, CalendarShown
 from stage5_ops.automation.calendars.model import LARGEST, Calendar
 from stage5_ops.automation.calendars.operations import PATH, StoreCalendars, still_used

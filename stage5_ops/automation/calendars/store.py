@@ -11,12 +11,12 @@ from redis import Redis
 from common.domain.errors import InvalidCalendar
 from common.domain.status import Answer
 from common.features.stage5.teams.names import Names
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import text_field
+from common.redis_client.hashes import read_hashes
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import text_field
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.calendars.keys import CalendarKeys
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.base.store.field_reads import read_row

@@ -6,8 +6,8 @@ from common.domain.task import Task
 from common.features.stage5.family import Family
 from common.features.stage5.jobs.origin import Origin
 from common.features.stage5.teams.stored_run import StoredRun
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import CANCELS
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.runs import read_runs

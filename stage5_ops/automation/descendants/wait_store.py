@@ -3,9 +3,9 @@
 import json
 from typing import NamedTuple
 
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.descendants.keys import OPEN, WAITS
 from stage5_ops.base.store.tasks import StoredTask, read_task
 

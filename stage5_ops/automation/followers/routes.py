@@ -1,9 +1,9 @@
 """The followers of a job in the REST API."""
 
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import NOT_FOUND
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import NOT_FOUND
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.followers import documents
 from stage5_ops.automation.followers.operations import StoreFollowers
 from stage5_ops.automation.jobs.api_models import IDS

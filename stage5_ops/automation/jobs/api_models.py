@@ -8,13 +8,13 @@ from common.domain.parsing.names import RequestId, TaskId
 from common.domain.status import Status
 from common.features.schedules.timetable import ID
 from common.features.workflows.workflow import WorkflowId
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.models import RunWarning
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import IN_DIGITS, ParamsAsked
-from stage4_api.api.routes import ApiModel
-from stage4_api.api.schedule_models import EffectiveValues
-from stage4_api.api.workflow_models import EachAgent, ManualWait
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.models import RunWarning
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import IN_DIGITS, ParamsAsked
+from stage4_api.api.handling.routes import ApiModel
+from stage4_api.api.more_routes.schedule_models import EffectiveValues
+from stage4_api.api.more_routes.workflow_models import EachAgent, ManualWait
 from stage5_ops.automation.jobs.documents import (
     BriefJobDocument,
     JobBase,

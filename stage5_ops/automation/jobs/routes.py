@@ -4,11 +4,11 @@ from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import LARGEST
-from stage4_api.api import problems
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.routes import (
+from stage4_api.api.handling import problems
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.preconditions import IF_MATCH, PRECONDITIONS, conflict, expected_revision
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.routes import (
     Body,
     Context,
     Reply,
@@ -19,7 +19,7 @@ from stage4_api.api.routes import (
     retry_once,
     shows_urls_of,
 )
-from stage4_api.api.schedules import PREFER_EFFECTIVE, preferred_fields
+from stage4_api.api.more_routes.schedules import PREFER_EFFECTIVE, preferred_fields
 from stage5_ops.automation.jobs import api_models as models
 from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.automation.jobs.documents import JobDocument

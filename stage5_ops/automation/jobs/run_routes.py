@@ -8,15 +8,15 @@ from common.domain.status import Answer, Status
 from common.features.schedules.timetable import LARGEST
 from common.text.phrases import in_sequence, phrase
 from dts_client.run_names import NUMBER
-from stage4_api.api import problems
-from stage4_api.api.idempotency import IDEMPOTENCY_KEY, idempotency_key
-from stage4_api.api.long_polling import preferred_wait
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import json_body, params_asked
-from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling import problems
+from stage4_api.api.handling.idempotency import IDEMPOTENCY_KEY, idempotency_key
+from stage4_api.api.handling.long_polling import preferred_wait
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import json_body, params_asked
+from stage4_api.api.handling.routes import Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.more_routes.workflows import wait_for_steps
 from stage4_api.api.tasks import log_outcomes
-from stage4_api.api.workflows import wait_for_steps
 from stage5_ops.automation.jobs import api_models as models
 from stage5_ops.automation.jobs.api_models import IDS, LOCATION, no_job
 from stage5_ops.automation.jobs.documents import Started

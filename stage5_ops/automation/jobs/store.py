@@ -15,14 +15,14 @@ from common.domain.status import Answer
 from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.redis_client.connect import redis_errors
+from common.redis_client.hashes import read_hashes
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.durations import parse_duration
 from common.text.formatting import compact_json
 from common.text.phrases import Phrase
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.approval import strictest
 from stage5_ops.automation.jobs.documents import RevisionDocument, Timetable
 from stage5_ops.automation.jobs.model import Job

@@ -6,9 +6,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.status import Status
 from common.text.name_patterns import PATTERN
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.requests import IN_DIGITS
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.requests import IN_DIGITS
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec
 from stage5_ops.automation.late_runs.model import Cause
 from stage5_ops.automation.late_runs.operations import StoreLateRuns
 

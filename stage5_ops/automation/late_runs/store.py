@@ -10,11 +10,11 @@ from common.domain.status import Answer
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.teams.store import Project, read_projects
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import mark_field, required_field, text_field
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import mark_field, required_field, text_field
 from stage5_ops.automation.late_runs.keys import LateKeys
 from stage5_ops.automation.late_runs.model import Check, LateRun
 

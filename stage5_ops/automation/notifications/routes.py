@@ -5,10 +5,10 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
 from common.features.notifications.receivers import LONGEST, check_headers, check_url
-from stage4_api.api.operation_routes import page_of, plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND
-from stage4_api.api.requests import IN_DIGITS, json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling.operation_routes import page_of, plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND
+from stage4_api.api.handling.requests import IN_DIGITS, json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.automation.notifications.operations import PATH, StoreNotifications
 
 LARGEST_PAGE = 200

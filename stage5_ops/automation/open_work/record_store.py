@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from common.domain.batches import batches
 from common.features.schedules.stage5 import stored_calendars
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.keys import BATCH, UNFINISHED, listed_key, work_key
 from stage5_ops.automation.open_work.owed.other_values import meant_series, series_asking
 from stage5_ops.automation.open_work.records import Record

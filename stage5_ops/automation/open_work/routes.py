@@ -6,11 +6,11 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from common.domain.task_limits import TASK_ID_PATTERN
 from common.features.schedules.timetable import ID
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_JOB, NOT_FOUND
-from stage4_api.api.requests import IN_DIGITS, Condition, json_body
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import INVALID_JOB, NOT_FOUND
+from stage4_api.api.handling.requests import IN_DIGITS, Condition, json_body
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.open_work import model
 from stage5_ops.automation.open_work.operations import StoreOpenWork
 

@@ -10,11 +10,11 @@ from common.domain.batches import batches
 from common.domain.errors import AlreadyDone
 from common.domain.status import Answer
 from common.features.stage5.teams.names import Names
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.name_patterns import matches
 from common.text.phrases import decode_phrases
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.documents import open_work_of, state_of
 from stage5_ops.automation.open_work.keys import BATCH, CERTAIN_LISTS, DATED, OPEN_LISTS, UNFINISHED, work_key
 from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, RepairRule, WorkState

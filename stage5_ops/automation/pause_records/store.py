@@ -8,12 +8,12 @@ from common.domain.errors import InvalidJob
 from common.domain.status import Answer
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.phrases import phrase
 from common.text.timestamps import from_ms, to_ms
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.pause_records.documents import Pause
 from stage5_ops.automation.pause_records.texts import no_such_job
 from stage5_ops.base.store.pauses import SCHEDULE_PREFIX, schedule_member

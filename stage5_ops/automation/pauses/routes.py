@@ -2,11 +2,11 @@
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_BODY, INVALID_JOB
-from stage4_api.api.requests import ClientCondition, json_body
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import INVALID_BODY, INVALID_JOB
+from stage4_api.api.handling.requests import ClientCondition, json_body
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.pause_records import documents
 from stage5_ops.automation.pauses.operations import StorePauses
 

@@ -5,9 +5,9 @@ from collections.abc import Iterable
 
 from common.domain.status import Status
 from common.features.workflows.store import StoredWorkflow
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import text_field
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.runs import read_workflows
 from stage5_ops.base.store.tasks import StoredTask

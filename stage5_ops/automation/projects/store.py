@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from common.domain.status import Answer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.projects.model import ProjectSettings
 
 USUAL_MAX_WAITING = 100_000

@@ -5,7 +5,7 @@ from urllib.parse import urlencode
 from flask import Response
 
 from common.features.operations.declarations import role_of
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.automation.open_work.console.pages import missing_runs
 from stage5_ops.automation.repairs.closing_pages import CLOSING_PAGES
 from stage5_ops.automation.repairs.documents import Backfill, Repair, RepairItem

@@ -2,11 +2,11 @@
 
 from pydantic import Field
 
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_BODY, INVALID_JOB, NOT_FOUND
-from stage4_api.api.requests import Condition, json_body
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import INVALID_BODY, INVALID_JOB, NOT_FOUND
+from stage4_api.api.handling.requests import Condition, json_body
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.open_work.routes import ClosedWork, WorkToClose
 from stage5_ops.automation.repairs import documents
 from stage5_ops.automation.repairs.closing import StoreClosing

@@ -8,11 +8,11 @@ from hashlib import sha256
 from typing import Any, Self, get_args
 
 from common.domain.batches import batches
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import flag_field, number_field, text_field
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, with_phrases
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import flag_field, number_field, text_field
 from stage5_ops.automation.open_work.model import OpenWork
 from stage5_ops.automation.repairs.documents import Backfill, ItemState, RepairItem, RepairReason
 from stage5_ops.automation.repairs.keys import ALL, RUNNING

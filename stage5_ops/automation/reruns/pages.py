@@ -13,9 +13,9 @@ from common.features.operations.declarations import retry_once, role_of
 from common.features.queries.answers import TaskDocument
 from common.features.workflows.answers import WorkflowDocument
 from common.features.workflows.steps import first_failure, step_name
-from stage4_api.api.requests import parse_path
-from stage4_api.api.workflow_models import StepListing
-from stage4_api.api.workflows import read_steps
+from stage4_api.api.handling.requests import parse_path
+from stage4_api.api.more_routes.workflow_models import StepListing
+from stage4_api.api.more_routes.workflows import read_steps
 from stage5_ops.automation.jobs.console.questions import operator_may_insist, retry_warnings, wants_followers
 from stage5_ops.automation.jobs.console.revisions import newer_success
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -7,10 +7,10 @@ from pydantic import BaseModel, ConfigDict
 
 from common.domain.errors import Unavailable
 from dts_client.webhooks import PATH
-from stage4_api.api import problems
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import Problem
-from stage4_api.api.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
+from stage4_api.api.handling import problems
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import Problem
+from stage4_api.api.handling.routes import Body, Context, Reply, Request, ResponseSpec, Route, retry_once
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.automation.jobs.api_models import IDS
 from stage5_ops.automation.webhooks.delivery import LARGEST, PING, UNSIGNED

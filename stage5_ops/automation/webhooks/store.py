@@ -8,10 +8,10 @@ from enum import StrEnum
 from typing import NamedTuple, TypedDict, cast
 
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, with_phrases
-from common.transports.redis.client import redis_errors
 from dts_client.run_names import RunId
 from stage5_ops.automation.webhooks.documents import HookDelivery
 from stage5_ops.automation.webhooks.keys import HookKeys

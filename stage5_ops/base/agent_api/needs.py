@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from common.domain.status import Status
 from common.features.stage5.trust import gives
+from common.redis_client.fields import Field
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import Field
 from stage5_ops.base.agent_api.errors import Refused
 from stage5_ops.base.agent_api.protocol import AttemptId
 from stage5_ops.base.store.tasks import StoredTask, read_task, read_tasks

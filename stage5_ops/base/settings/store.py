@@ -10,10 +10,10 @@ from typing import Any
 from common.domain.errors import Unavailable
 from common.domain.status import Status
 from common.features.notifications.receivers import Notify
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.base.settings.chat import CHAT, CHAT_SECRET
 from stage5_ops.base.settings.record import SettingsRecord
 

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from redis import Redis
 
 from common.domain.output import as_bytes
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field, decode_row, names_of
-from common.transports.redis.replication import ReplicatedClient
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field, decode_row, names_of
+from common.redis_client.replication import ReplicatedClient
 
 
 def read_row(redis: Redis, key: str, fields: Sequence[Field[object]]) -> dict[str, str]:

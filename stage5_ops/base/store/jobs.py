@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from common.features.stage5.teams.names import Names
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field, flag_field, number_field, optional_field, text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field, flag_field, number_field, optional_field, text_field
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.field_reads import read_fields, read_row
 

@@ -4,9 +4,9 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field, mark_field, number_field, text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field, mark_field, number_field, text_field
 from stage5_ops.base.store.field_reads import read_row
 
 

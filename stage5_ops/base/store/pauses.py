@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timing import Timing
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 
 SCHEDULE_PREFIX = "schedule:"
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 
 from common.features.workflows.store import StoredWorkflow
+from common.redis_client.fields import Field
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import Field
 from stage5_ops.base.runs import RunRef
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask

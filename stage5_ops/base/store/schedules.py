@@ -5,11 +5,11 @@ from contextlib import suppress
 
 from common.features.operations.declarations import Document
 from common.features.schedules.store import StoredSchedule
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field
 from common.store.reasons import decode_entry
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field
 from stage5_ops.base.store.field_reads import read_fields
 
 PAUSE_FIELDS = (StoredSchedule.paused, StoredSchedule.paused_until)

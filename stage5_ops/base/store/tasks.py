@@ -15,9 +15,8 @@ from common.domain.status import Status
 from common.features.queries.reader import Progress, decode_progress
 from common.features.stage5.flows.phases import UNRESOLVED
 from common.features.stage5.teams.stored_run import StoredRun
-from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import (
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import (
     Field,
     flag_field,
     mark_field,
@@ -26,6 +25,7 @@ from common.transports.redis.fields import (
     optional_field,
     text_field,
 )
+from common.store.tasks import TaskStore
 from stage5_ops.base.store.field_reads import read_fields, read_row
 
 SCAN_BATCH = 1000

@@ -7,7 +7,7 @@ from flask import Response, request
 from common.domain.errors import CorruptTask, Unavailable
 from common.features.operations.declarations import Document, role_of
 from common.features.workflows.answers import StepDocument
-from stage4_api.api.requests import RawLog, parse_path, parse_query
+from stage4_api.api.handling.requests import RawLog, parse_path, parse_query
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.history.artifacts.documents import Artifacts
 from stage5_ops.history.artifacts.operations import StoreArtifacts

@@ -3,10 +3,10 @@
 from flask import Response
 
 from common.features.operations.declarations import role_of
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.problems import CORRUPT_TASK, NOT_FOUND, STILL_UPLOADING, TOO_MANY_STREAMS, Problem
-from stage4_api.api.requests import RawLog
-from stage4_api.api.routes import PATH_PARAMETERS, Context, Reply, Request, ResponseSpec, Route
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.problems import CORRUPT_TASK, NOT_FOUND, STILL_UPLOADING, TOO_MANY_STREAMS, Problem
+from stage4_api.api.handling.requests import RawLog
+from stage4_api.api.handling.routes import PATH_PARAMETERS, Context, Reply, Request, ResponseSpec, Route
 from stage5_ops.base.agent_api.artifact_paths import LONGEST_PATH
 from stage5_ops.base.attachments import attachment_response
 from stage5_ops.history.artifacts.documents import Artifacts

@@ -11,7 +11,7 @@ from common.domain.tracing import as_caller
 from common.features.operations.declarations import role_of
 from dts_client.bundle_changes import bundles_by_step, changed_files
 from dts_client.bundle_format import ID
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.console.text_diff import changes
 from stage5_ops.history.bundles.documents import BundleFile

@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 
 from common.features.schedules.store import StoredSchedule
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field
 from common.store import SCRIPT_BATCH_SIZE
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field
 from dts_client.bundle_format import ID
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.jobs import JobHash, field_of_jobs

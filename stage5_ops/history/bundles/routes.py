@@ -8,10 +8,10 @@ from pydantic import Field
 
 from common.features.operations.declarations import retry_once, role_of
 from dts_client.bundle_format import ID
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, INVALID_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, NoQuery, Reply, Request, ResponseSpec, Route
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, INVALID_TASK, NOT_FOUND, TOO_MANY_STREAMS, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, NoQuery, Reply, Request, ResponseSpec, Route
 from stage5_ops.base.agent_api.artifact_protocol import LARGEST_BODY
 from stage5_ops.base.attachments import attachment_response
 from stage5_ops.history.bundles.documents import Bundle, BundleProgress, ReplacedFiles

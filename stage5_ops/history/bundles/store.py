@@ -7,9 +7,9 @@ from typing import NamedTuple, Self
 
 from common.domain.status import Answer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.objects.names import BUNDLES
 from stage5_ops.history.bundles.keys import KEYS
 

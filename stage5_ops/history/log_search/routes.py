@@ -4,12 +4,12 @@ from pydantic import Field
 
 from common.domain.errors import InvalidTask
 from common.features.queries.answers import MatchDocument, SearchPage
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.models import TaskDocument
-from stage4_api.api.operation_routes import route_for
-from stage4_api.api.problems import BAD_QUERY, Problem
-from stage4_api.api.requests import Listing
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.models import TaskDocument
+from stage4_api.api.handling.operation_routes import route_for
+from stage4_api.api.handling.problems import BAD_QUERY, Problem
+from stage4_api.api.handling.requests import Listing
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec
 from stage5_ops.history.log_search.operations import StoreSearch
 from stage5_ops.history.log_search.results import LONGEST_TEXT, checked_text
 

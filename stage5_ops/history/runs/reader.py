@@ -15,9 +15,9 @@ from common.features.stage5.jobs.approval_reports import has_open_request
 from common.features.stage5.teams.indexes import Projects
 from common.features.stage5.teams.stored_run import StoredRun
 from common.features.workflows.dependencies import WorkflowTaskState, workflow_status
+from common.redis_client.fields import Field
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
-from common.transports.redis.fields import Field
 from dts_client.param_texts import has_params
 from stage5_ops.base.runs import Kind, Run, RunRef
 from stage5_ops.base.store.runs import read_runs

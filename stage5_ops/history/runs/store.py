@@ -4,9 +4,9 @@ import json
 from typing import Any
 
 from common.features.stage5.teams.indexes import RunScope
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.runs import RunRef
 

@@ -10,7 +10,7 @@ from redis import Redis
 
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
-from common.messaging.redis.bus import RedisBus
+from common.queues.redis.bus import RedisBus
 from common.store.tasks import TaskStore
 from stage3_kafka.manager.log_writer import LogWriter
 from stage3_kafka.manager.manager import Manager

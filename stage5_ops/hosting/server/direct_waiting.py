@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 from common.domain.errors import Unavailable
 from common.features.queries.reader import Progress
+from common.redis_client.errors import is_refused_for_all_clients
+from common.redis_client.when_full import write_nothing
 from common.rpc.client import RpcClient
 from common.startup.resources import Resources
-from common.transports.redis.errors import is_refused_for_all_clients
-from common.transports.redis.when_full import write_nothing
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.agents.presence.store import REACHABLE_EVERY

@@ -3,9 +3,9 @@
 import json
 from collections.abc import Collection
 
+from common.redis_client.connect import redis_errors
 from common.rpc.providers import provider_group
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base import failing_services
 
 USUAL_HZ, RESTING_HZ = 10, 2

@@ -6,10 +6,10 @@ from itertools import chain
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import ALLOW_WHEN_FULL, write_when_full
 from common.store.keys import Keys
 from common.text.timestamps import from_ms
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import ALLOW_WHEN_FULL, write_when_full
 from stage5_ops.hosting.server.keys import ServerKeys
 
 _RECORD = """

@@ -6,7 +6,7 @@ from typing import Any
 
 from redis import Redis, ResponseError
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from stage5_ops.base.valkey import Valkey
 
 

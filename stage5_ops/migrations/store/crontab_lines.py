@@ -13,11 +13,11 @@ from common.domain.errors import Rejected
 from common.domain.status import Status
 from common.features.schedules.schedule import Schedule
 from common.features.schedules.summary import SH_LINE, is_bare_cron_line
+from common.redis_client.connect import redis_errors
+from common.redis_client.hashes import read_hashes
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.base.job_keys import JobKeys

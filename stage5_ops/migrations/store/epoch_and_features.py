@@ -6,10 +6,10 @@ The epoch's key has a new name, because 0.25.0 overwrites `leader:epoch` even wh
 from collections.abc import Callable
 
 from common.features.upgrades.versions import STEPS
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 
 KEYS = ("leader:epoch", "leader:epoch:current")
 REMOVED_FEATURES = (

@@ -10,8 +10,8 @@ from common.features.admission.variables import INHERITED_BY_CHILD
 from common.features.queries.documents import PlacementCheck
 from common.process.tokens import Token
 from common.service.tasks import TaskService
-from stage4_api.api.access import RunnerRules
-from stage4_api.api.routes import Context
+from stage4_api.api.handling.routes import Context
+from stage4_api.api.security.access import RunnerRules
 from stage5_ops.automation.descendants.submitting import StoreSubmitting
 from stage5_ops.automation.descendants.token_store import Proof
 from stage5_ops.automation.descendants.wait_store import RENEW_EVERY

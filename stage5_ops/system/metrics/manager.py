@@ -143,7 +143,7 @@ class SystemCollector(Service):
 def traffic_poller(bus: Bus, store: TaskStore, clock: Clock) -> Poller[Sequence[Traffic]]:
     """Return the service for the argument `traffic` of SystemCollector."""
     # Imported here, because loading the Kafka client takes time.
-    from common.messaging.kafka.bus import KafkaBus
+    from common.queues.kafka.bus import KafkaBus
 
     def read() -> Sequence[Traffic]:
         # Other programs may have thousands of topics on the same Kafka.

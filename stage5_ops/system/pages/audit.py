@@ -10,7 +10,7 @@ from common.features.audit.entry import REFUSED, AuditQuery
 from common.features.operations.declarations import role_of
 from common.features.schedules.timetable import to_utc, with_zone
 from common.service.store_service import StoreService, all_operations
-from stage4_api.api.problems import BAD_QUERY, Problem
+from stage4_api.api.handling.problems import BAD_QUERY, Problem
 from stage5_ops.console.page_request import PageRequest, PageRoute
 from stage5_ops.console.zones import named_zone
 from stage5_ops.system.pages.audit_rows import ROUTINE, hides_routine, read_rows

@@ -11,7 +11,7 @@ from common.domain.query import Query, has_field_filters
 from common.domain.status import Status
 from common.service.tasks import TaskService
 from common.text.timestamps import to_seconds
-from stage4_api.api.requests import MAX_BULK_SIZE
+from stage4_api.api.handling.requests import MAX_BULK_SIZE
 from stage5_ops.base.runs import RunRef
 from stage5_ops.system.pages.run_list import Row, read_page
 

@@ -6,8 +6,8 @@ from typing import NotRequired, TypedDict
 
 from common.domain.errors import DtsError
 from common.domain.responses import LogPage
-from stage4_api.api.output import Position
-from stage4_api.api.routes import encode_json
+from stage4_api.api.handling.routes import encode_json
+from stage4_api.api.more_routes.output import Position
 
 log = logging.getLogger("dts.console")
 
@@ -37,7 +37,7 @@ def piece_of(attempt: int, page: LogPage) -> Piece:
 
 
 def as_piece(at: Position, page: LogPage) -> tuple[Position, Piece]:
-    """Implements stage4_api.api.output.Form."""
+    """Implements stage4_api.api.more_routes.output.Form."""
     return Position(at.attempt, page.next_offset, in_tail=True), piece_of(at.attempt, page)
 
 

@@ -12,9 +12,9 @@ from common.features.queries.documents import task_document
 from common.features.schedules.timetable import with_zone
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.service.store_service import StoreService
-from stage4_api.api.problems import REFUSED, task_not_found
-from stage4_api.api.requests import chosen_project, parse_path
-from stage4_api.api.routes import retry_once
+from stage4_api.api.handling.problems import REFUSED, task_not_found
+from stage4_api.api.handling.requests import chosen_project, parse_path
+from stage4_api.api.handling.routes import retry_once
 from stage5_ops.console.formats import quote_code
 from stage5_ops.console.page_request import FlashMessage, PageRequest, PageRoute
 from stage5_ops.console.setting_rows import TIMES

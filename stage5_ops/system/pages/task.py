@@ -6,10 +6,11 @@ from common.domain.responses import LogPage
 from common.domain.status import Answer
 from common.features.operations.declarations import role_of
 from common.service.store_service import StoreService
-from stage4_api.api import output, requests
-from stage4_api.api.problems import task_not_found
-from stage4_api.api.requests import parse_path, parse_query
-from stage4_api.api.routes import Request, retry_once
+from stage4_api.api.handling import requests
+from stage4_api.api.handling.problems import task_not_found
+from stage4_api.api.handling.requests import parse_path, parse_query
+from stage4_api.api.handling.routes import Request, retry_once
+from stage4_api.api.more_routes import output
 from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.repairs.closing_pages import after_cancel
 from stage5_ops.automation.reruns.retry_question import question_before_retry

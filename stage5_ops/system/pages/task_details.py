@@ -9,10 +9,10 @@ from werkzeug.datastructures import MultiDict
 from common.domain.responses import LogPage
 from common.features.queries.answers import TaskDocument
 from common.text.phrases import phrase
-from stage4_api.api import requests
-from stage4_api.api.history import attempts_of
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_query
+from stage4_api.api.handling import requests
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import parse_query
+from stage4_api.api.more_routes.history import attempts_of
 from stage5_ops.console.page_request import LIVE, PageRequest
 from stage5_ops.console.task_summary import detail, event, headline
 from stage5_ops.system.pages.charts import bars

@@ -22,10 +22,10 @@ from common.text.decoding import trimmed
 from common.text.pairs import parse_pairs, typed_pair
 from common.text.phrases import phrase
 from dts_client.run_names import RunName
-from stage4_api.api import requests
-from stage4_api.api.problems import BAD_QUERY, Problem
-from stage4_api.api.requests import parse_query, unknown_parameter
-from stage4_api.api.routes import retry_once
+from stage4_api.api.handling import requests
+from stage4_api.api.handling.problems import BAD_QUERY, Problem
+from stage4_api.api.handling.requests import parse_query, unknown_parameter
+from stage4_api.api.handling.routes import retry_once
 from stage5_ops.automation.jobs.console.lookup import jobs_titled
 from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.operations import StoreJobs

@@ -8,11 +8,11 @@ from common.features.operations.declarations import role_of
 from common.features.stage5.jobs.approval_reports import why_retry_waits
 from common.service.store_service import StoreService
 from common.text.phrases import phrase
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_path
-from stage4_api.api.routes import retry_once
-from stage4_api.api.workflow_models import StepListing
-from stage4_api.api.workflows import read_steps
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import parse_path
+from stage4_api.api.handling.routes import retry_once
+from stage4_api.api.more_routes.workflow_models import StepListing
+from stage4_api.api.more_routes.workflows import read_steps
 from stage5_ops.automation.jobs.console.questions import operator_may_insist, wants_followers
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 from stage5_ops.automation.repairs.closing_pages import after_cancel

@@ -3,11 +3,11 @@
 from pydantic import ConfigDict, Field
 
 from common.domain.status import Answer
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.automation.notifications.failing.jobs import FailingDocument
 from stage5_ops.base.problems import (
     LONGEST_SILENCE,

@@ -3,10 +3,10 @@
 import json
 from typing import NamedTuple
 
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import ALLOW_WHEN_FULL, write_when_full
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import ALLOW_WHEN_FULL, write_when_full
 from stage5_ops.system.problems.keys import ProblemKeys
 
 _ADD_IF_ALONE = """

@@ -9,13 +9,13 @@ from itertools import chain
 from typing import Any, Literal, Self
 
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from common.text.timestamps import from_seconds
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from dts_client.problems import why_stuck
 from stage5_ops.automation.notifications.keys import NotificationKeys
 from stage5_ops.automation.notifications.store import RETENTION

@@ -12,7 +12,7 @@ from common.features.notifications.urls import hide_url
 from common.features.operations.declarations import role_of
 from common.service.tasks import TaskService
 from common.text.phrases import phrase
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.access.members import members
 from stage5_ops.automation.open_work.console.pages import missing_runs_in
 from stage5_ops.console.merging import CHANGED_MEANWHILE, merge, seen_texts

@@ -8,10 +8,10 @@ from common.domain.responses import ChangeResult
 from common.domain.rights import EVERYWHERE
 from common.domain.status import Answer
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, PROJECT_ID
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND, PROJECT_REFUSED, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import Context, Reply, Request, ResponseSpec, retry_once
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND, PROJECT_REFUSED, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import Context, Reply, Request, ResponseSpec, retry_once
 from stage5_ops.access.members import members
 from stage5_ops.agents.ownership.routes import MachineTarget, machine_route
 from stage5_ops.automation.projects.adoption import AdoptionReport

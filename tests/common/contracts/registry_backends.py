@@ -11,12 +11,12 @@ from redis.exceptions import ConnectionError as NoConnection
 
 from common.clock import SystemClock
 from common.contracts import Registry
+from common.redis_client.connect import connect
+from common.registries.base.polling import PollingRegistry
 from common.registries.memory import MemoryBroker, MemoryRegistry
-from common.registries.polling import PollingRegistry
 from common.registries.redis_lease import RedisLeaseRegistry
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from common.store.keys import Keys
-from common.transports.redis.client import connect
 from dts_tools.lab.cluster.fault_proxy import FaultProxy
 from dts_tools.testing.contracts.registry import LONG_SESSION, SESSION
 from tests.support.servers import FakeRedisServer, RedisProcess

@@ -17,11 +17,11 @@ from common.domain.messages import (
     ReturnedAttempt,
     StatusUpdate,
 )
-from common.messaging.dead_letters import DeadLetter, DeadLetters, KafkaDeadLetters, RedisDeadLetters
-from common.messaging.kafka.bus import KafkaBus, headers_of, status_topic
-from common.messaging.redis.bus import RedisBus
+from common.queues.dead_letters import DeadLetter, DeadLetters, KafkaDeadLetters, RedisDeadLetters
+from common.queues.kafka.bus import KafkaBus, headers_of, status_topic
+from common.queues.kafka.client.connections import KafkaConnections
+from common.queues.redis.bus import RedisBus
 from common.store.keys import Keys
-from common.transports.kafka.client import KafkaConnections
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.bus import TASK, WITHIN, BusContract, taken
 from tests.support.servers import USUAL, RedisServer

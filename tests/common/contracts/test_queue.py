@@ -13,12 +13,12 @@ from common.clock import SystemClock
 from common.contracts import Queue
 from common.domain.errors import Unavailable
 from common.domain.ids import IdGenerator
-from common.messaging.kafka.queue import Codec, KafkaQueue
-from common.messaging.memory import MemoryBroker, MemoryQueue
-from common.messaging.redis.list import RedisListQueue
+from common.queues.kafka.client.connections import KafkaConnections, Topic
+from common.queues.kafka.queue import Codec, KafkaQueue
+from common.queues.memory import MemoryBroker, MemoryQueue
+from common.queues.redis.list import RedisListQueue
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.kafka.client import KafkaConnections, Topic
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.base import SOON
 from dts_tools.testing.contracts.queue import QueueContract, QueueHarness, decode, encode, take_all

@@ -13,7 +13,7 @@ from common.domain.task import Submission
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from stage4_api.api.app import ROUTES
-from stage4_api.api.openapi import strict_openapi
+from stage4_api.api.reference.openapi import strict_openapi
 
 
 @pytest.fixture(scope="module")

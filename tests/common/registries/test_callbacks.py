@@ -87,7 +87,7 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
 def test_a_hanging_leader_loses_its_term_when_its_registry_is_closed(
     backend: RegistryServer, free: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("common.registries.campaign.CLOSE_TIMEOUT", 120)
+    monkeypatch.setattr("common.registries.base.campaign.CLOSE_TIMEOUT", 120)
     registry, other, leading, terms = backend.handle(LONG_SESSION), backend.handle(LONG_SESSION), TermRecorder(), []
 
     def hangs(term: Term) -> None:

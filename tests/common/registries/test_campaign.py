@@ -3,7 +3,7 @@
 from contextlib import closing
 
 from common.domain.term import Term
-from common.registries.campaign import PAUSE_AFTER_TERM
+from common.registries.base.campaign import PAUSE_AFTER_TERM
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from dts_tools.lab.until import until
 from tests.support.clock import StoreClock

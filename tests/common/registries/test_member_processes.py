@@ -3,8 +3,8 @@
 import pytest
 
 from common.contracts import Registry
-from common.registries.polling import RENEWALS_PER_SESSION
-from common.registries.watching import POLL_INTERVAL
+from common.registries.base.polling import RENEWALS_PER_SESSION
+from common.registries.base.watching import POLL_INTERVAL
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
 from tests.common.registries.member_processes import StartMember

@@ -9,7 +9,7 @@ import pytest
 
 from common.contracts import Registry
 from common.domain.errors import Unavailable
-from common.registries.polling import RENEWALS_PER_SESSION
+from common.registries.base.polling import RENEWALS_PER_SESSION
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import WrongState
 from dts_tools.lab.until import until

@@ -11,12 +11,12 @@ import pytest
 from common.clock import SystemClock
 from common.domain.errors import Unanswered, Unavailable, Unready
 from common.domain.ids import IdGenerator
+from common.redis_client.errors import store_error
 from common.registries.memory import MemoryBroker, MemoryRegistry
 from common.rpc.client import Providers, RpcClient
 from common.rpc.connections import RpcConnection
 from common.rpc.providers import provider_addresses, provider_group, register_provider
 from common.rpc.server import RpcServer
-from common.transports.redis.errors import store_error
 from dts_tools.lab.until import until
 from tests.common.rpc.conftest import SECRET, SERVICE, Serve
 

@@ -14,7 +14,7 @@ from common.domain.errors import BadSetting, Unavailable
 from common.process.service import ServiceHost
 from common.rpc.connections import RpcConnection
 from common.rpc.server import RpcServer
-from common.transports.tls import Tls
+from common.tls import Tls
 from dts_tools.lab.cluster.fault_proxy import FaultProxy
 from tests.common.rpc.conftest import SECRET, SERVICE
 from tests.support.certificates import CertificateFiles, create_certificate

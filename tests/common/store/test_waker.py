@@ -11,10 +11,10 @@ from redis import Redis
 from common.clock import SystemClock
 from common.domain.errors import Unavailable
 from common.process.service import Service
+from common.redis_client.connect import connect
+from common.redis_client.key_watch import PAUSE_AFTER_DISCONNECT, KeyWatch
 from common.startup.waker import AWAKE_MARGIN, MAX_IDLE_SLEEP, Waker
 from common.store.keys import Keys
-from common.transports.redis.client import connect
-from common.transports.redis.key_watch import PAUSE_AFTER_DISCONNECT, KeyWatch
 from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 from dts_tools.lab.until import until
 

@@ -1,10 +1,10 @@
 """Bookmarks in the REST API."""
 
 from dts_bookmarks.operations import Bookmarks
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_BODY, NOT_FOUND
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import INVALID_BODY, NOT_FOUND
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 
 IDS = {"bookmarkId": (r"^[a-z0-9-]{1,64}$", "bookmark")}
 

@@ -3,9 +3,9 @@
 from typing import Any
 
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from dts_bookmarks.keys import bookmark_key
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import click
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import stage
 from dts_tools.lab.until import WaitTimeout

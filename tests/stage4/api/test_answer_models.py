@@ -6,8 +6,8 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 from pydantic import Field
 
 from dts_client.json_types import ApiField
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.routes import ApiModel
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.routes import ApiModel
 
 
 class ThingDocument(TypedDict, total=False):

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from stage4_api.api.app import ROUTES
-from stage4_api.api.client_schemas import Schema, schemas_in
-from stage4_api.api.openapi import openapi
+from stage4_api.api.reference.client_schemas import Schema, schemas_in
+from stage4_api.api.reference.openapi import openapi
 
 NULL = {"type": "null"}
 FAULTS: dict[str, Callable[[Schema], object]] = {

@@ -14,9 +14,9 @@ from common.store.tasks import TaskStore
 from dts_client.http import Refused
 from dts_tools.cli.errors import report_error
 from dts_tools.output.exit_codes import ExitCode
-from stage4_api.api import docs
 from stage4_api.api.app import ROUTES
 from stage4_api.api.in_process import InProcessHttp, find_route
+from stage4_api.api.reference import docs
 
 
 @pytest.fixture

@@ -12,9 +12,9 @@ import pytest
 
 from common.domain.parsing.coercion import widen_schema
 from stage4_api.api.app import ROUTES
-from stage4_api.api.client_schemas import schemas_in
-from stage4_api.api.openapi import strict_openapi
-from stage4_api.api.problems import KINDS
+from stage4_api.api.handling.problems import KINDS
+from stage4_api.api.reference.client_schemas import schemas_in
+from stage4_api.api.reference.openapi import strict_openapi
 from tests.stage4.api.conftest import ApiBackend, ApiClient, MakeApi
 from tests.support.servers import USUAL, RedisServer
 

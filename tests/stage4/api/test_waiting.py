@@ -9,8 +9,8 @@ import pytest
 from common.features.queries.reader import Progress
 from common.service.store_service import StoreService
 from dts_tools.lab.until import until
-from stage4_api.api import task_watcher
 from stage4_api.api.app import WAITING_REQUESTS_PER_THREAD
+from stage4_api.api.handling import task_watcher
 from tests.stage4.api.conftest import ApiBackend, ApiClient, ApiResponse, MakeApi
 
 TASKS = "/api/v1/tasks"

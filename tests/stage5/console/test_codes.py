@@ -11,7 +11,7 @@ from common.domain.rights import Role
 from common.domain.status import Status
 from common.features.audit.entry import Detail
 from common.process.catalogue import LANGUAGES
-from stage4_api.api.problems import KINDS
+from stage4_api.api.handling.problems import KINDS
 from stage5_ops.base.problems import ProblemKind
 from stage5_ops.console.catalogue import load_catalogue
 from stage5_ops.console.codes import problem_name

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from common.messaging.dead_letters import RedisDeadLetters
+from common.queues.dead_letters import RedisDeadLetters
 from tests.stage5.console.conftest import Browser, ConsoleApp, ConsoleBackend, Tokens
 
 pytestmark = pytest.mark.long

@@ -19,11 +19,11 @@ from common.features.queries.documents import CLAIMED_BY_AGENT, NO_DECISION, pla
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
 from common.process.catalogue import LANGUAGES
+from common.redis_client.errors import redis_errors
 from common.rpc.protocol import decode_response, encode_error, encode_response
 from common.store.assign import Deferral
 from common.strategies.lookup import load_strategies
 from common.text.phrases import Phrase, phrase, values_of
-from common.transports.redis.errors import redis_errors
 from dts_client.checkpoints import FLAWS
 from stage2_zk.scheduler.explanations import explain_choice, explain_no_agent
 from stage5_ops.console.alarms import outage

@@ -14,9 +14,9 @@ from common.domain.status import Answer
 from common.domain.task import Submission
 from common.features.schedules.operations import StoreSchedules
 from common.features.schedules.schedule import Schedule
+from common.redis_client.connect import check_server_safety
 from common.store.assign import Assignment
 from common.store.tasks import TaskStore
-from common.transports.redis.client import check_server_safety
 from tests.conftest import BinaryOf
 from tests.stage5.deploy.machines import DURABLE, PASSWORDS, RedisDeployment, section, site
 from tests.support.sentinels import PROFILES

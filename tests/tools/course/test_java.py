@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from dts_tools.cli.root import root
-from dts_tools.course import java
+from dts_tools.course import java, java_build
 from dts_tools.course.folder import StudentFolder
 from tests.tools.course.folders import keep
 
@@ -77,13 +77,13 @@ def test_the_solution_is_in_java_or_says_that_it_is_not() -> None:
 def test_a_jar_is_outdated_until_it_is_newer_than_its_project(folder: StudentFolder, changed: Path) -> None:
     _printed("start", "java")
     jar = folder.path / java.JAR
-    assert java.outdated_jars(folder) == [jar]
+    assert java_build.outdated_jars(folder) == [jar]
     jar.parent.mkdir()
     jar.touch()
-    assert java.outdated_jars(folder) == []
+    assert java_build.outdated_jars(folder) == []
     later = jar.stat().st_mtime + 1
     os.utime(changed, (later, later))
-    assert java.outdated_jars(folder) == [jar]
+    assert java_build.outdated_jars(folder) == [jar]
 
 
 def test_without_maven_a_missing_jar_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dts_tools.course import java
+from dts_tools.course import java, java_build
 from dts_tools.course.course import lesson, lessons
 from dts_tools.course.folder import StudentFolder
 from dts_tools.course.grading import StepResult, check
@@ -44,7 +44,7 @@ def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, Future[An
     for stage in (1, 2):
         project = tmp_path_factory.mktemp(f"java-{stage}")
         java.write_solution(stage, project)
-        java.build(project / java.JAR)
+        java_build.build(project / java.JAR)
         results = run_in_parallel([JavaCheck(str(step), project) for step in lessons(stage)])
         found |= {job.number: result for job, result in results.items()}
     return found

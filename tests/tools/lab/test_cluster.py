@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab import processes
 from dts_tools.lab.cluster import cluster as module
 from dts_tools.lab.cluster import launch, starter

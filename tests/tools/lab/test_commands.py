@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.cli.commands.cluster import FAULTS as OFFERED
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.faults import FAULTS

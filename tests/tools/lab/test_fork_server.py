@@ -215,8 +215,8 @@ def test_modules_that_roles_import_later_are_loaded_too(real: bool) -> None:
     members = [ClusterMember(spec.name, spec.role, list(spec.argv)) for spec in specs]
     modules = launch.preloaded(LocalClusterState(5, "", "", "", {}, members))
     if real:
-        assert modules == ["stage5_ops.__main__", "common.registries.zookeeper.registry", "common.messaging.kafka.bus"]
+        assert modules == ["stage5_ops.__main__", "common.registries.zookeeper.registry", "common.queues.kafka.bus"]
     else:
-        assert modules == ["stage5_ops.__main__", "common.registries.redis_lease", "common.messaging.redis.bus"]
+        assert modules == ["stage5_ops.__main__", "common.registries.redis_lease", "common.queues.redis.bus"]
     for name in modules:
         assert find_spec(name)

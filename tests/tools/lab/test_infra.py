@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from kazoo.client import KazooClient
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import ROLES
 from dts_tools.lab.home import MARK

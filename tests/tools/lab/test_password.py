@@ -10,7 +10,7 @@ import pytest
 from redis import Redis
 from redis.exceptions import AuthenticationError
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import UnusableHome
 from dts_tools.lab.home import MARK, Home

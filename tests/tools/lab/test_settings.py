@@ -7,7 +7,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.home import Home
 from dts_tools.lab.ports import LOOPBACK, free_ports

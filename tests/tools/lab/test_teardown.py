@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.cluster import teardown
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.errors import NotUp

@@ -142,7 +142,7 @@ def test_a_missing_or_ambiguous_excerpt_is_an_error(place: Place, error: str) ->
 def test_a_learner_who_has_changed_a_file_gets_its_name_and_advice() -> None:
     done = CliRunner().invoke(root, ["read", "1", "--lang", "en"])
     assert done.exit_code == 1
-    assert "common/contracts.py" in done.stderr
+    assert "common/contracts/queue.py" in done.stderr
     assert "undo that change" in done.stderr
 
 

@@ -7,8 +7,8 @@ from typing import Literal
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, InProject, project_of_name
 from common.features.stage5.teams.scope import in_scope
 from common.features.stage5.teams.store import Project, read_projects
+from common.redis_client.connect import redis_errors
 from common.store.base import BaseReader
-from common.transports.redis.client import redis_errors
 
 SCANNED = 5000
 """How many names Redis compares with a prefix in one command."""

@@ -7,8 +7,8 @@ from redis import Redis
 
 from common.features.notifications.receivers import NotifyValue
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, Ownership, project_of_name
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 
 
 @dataclass(frozen=True, slots=True)

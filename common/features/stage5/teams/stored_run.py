@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from common.features.stage5.manual_waits import decode_waits
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import ORIGIN, SOURCE, SUBTASK
-from common.transports.redis.fields import Field, flag_field, mark_field, number_field, text_field
+from common.redis_client.fields import Field, flag_field, mark_field, number_field, text_field
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from common.clock import Clock
-from common.transports.redis.client import ANSWER_WITHIN, CLIENT_OPTIONS
+from common.redis_client.connect import ANSWER_WITHIN, CLIENT_OPTIONS
 from dts_tools.demo.engine.in_process.clock import MovableClock, fakeredis_time
 from dts_tools.demo.engine.in_process.fake_server import SharedFakeServer
 

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I59, Violation
 from dts_tools.doctor.history.work.stored_work import Record, StoredWork, read_work
 

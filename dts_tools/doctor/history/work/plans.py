@@ -6,8 +6,8 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.invariants import I60, Violation
 
 

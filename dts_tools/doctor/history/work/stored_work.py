@@ -6,10 +6,10 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.scanning import scan_members
 

@@ -11,11 +11,11 @@ from common.domain.batches import batches
 from common.domain.result import Reason
 from common.domain.status import Status, Verb
 from common.features.stage5.flows.phases import UNRESOLVED
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.history.reader import BATCH, TaskRecordsReader
 from dts_tools.doctor.history.records import Entry, TaskRecords
 from dts_tools.doctor.scanning import scan_members

@@ -8,8 +8,7 @@ import flask
 from pydantic import Field
 
 from common.domain.errors import DtsError
-from stage4_api.api.access import RateLimiter
-from stage4_api.api.problems import (
+from stage4_api.api.handling.problems import (
     INVALID_BODY,
     LOGIN_REFUSED,
     NOT_FOUND,
@@ -18,8 +17,9 @@ from stage4_api.api.problems import (
     UNKNOWN_GROUP,
     Problem,
 )
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec, Route
+from stage4_api.api.security.access import RateLimiter
 from stage5_ops.access.login.access import current_login
 from stage5_ops.access.login.device import flow
 from stage5_ops.access.login.documents import RoleIn

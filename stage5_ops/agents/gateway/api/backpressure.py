@@ -11,7 +11,7 @@ from flask import Response, g, request
 from common.domain.errors import DtsError
 from common.domain.status import Status
 from common.features.stage5.output_pace import SMALL_FLEET
-from stage4_api.api.routes import Context
+from stage4_api.api.handling.routes import Context
 from stage5_ops.agents.gateway.api.load import Load
 from stage5_ops.agents.presence.store import OVERLOAD_ENDS_AFTER
 

@@ -17,8 +17,8 @@ from pydantic_core import to_json
 
 from common.domain.errors import Unavailable
 from common.rpc.privacy import is_local_peer
-from stage4_api.api.problems import CONTENT_TYPE
-from stage4_api.api.routes import client_has_left
+from stage4_api.api.handling.problems import CONTENT_TYPE
+from stage4_api.api.handling.routes import client_has_left
 from stage5_ops.access.secrets.transport import is_confidential
 from stage5_ops.agents.gateway.api.credentials import KnownCredentials, Owner
 from stage5_ops.agents.gateway.api.limits import AgentLimits

@@ -19,8 +19,8 @@ from gunicorn import util
 from gunicorn.http import RequestParser, wsgi
 from gunicorn.http.errors import ParseException
 
-from stage4_api.api.https import TlsConnection
-from stage4_api.api.server import BACKLOG, Worker, prepare_environ, send_whole
+from stage4_api.api.serving.https import TlsConnection
+from stage4_api.api.serving.server import BACKLOG, Worker, prepare_environ, send_whole
 from stage5_ops.agents.gateway.api.accept_queue import is_overdue
 from stage5_ops.base.agent_api.calls import CALLS
 

@@ -8,6 +8,7 @@ from common.domain.output import MARK_WITHIN
 from common.domain.progress import ProgressUpdate
 from common.domain.status import Answer
 from common.domain.task import Task
+from common.redis_client.connect import redis_errors
 from common.store.base import milliseconds
 from common.store.pipelining import Pipelined
 from common.store.progress import encode_progress_argument
@@ -15,7 +16,6 @@ from common.store.scripts import ScriptCall, Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_ms_or_zero
-from common.transports.redis.client import redis_errors
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import boot_score
 from stage5_ops.base.store.leases import StoredLease

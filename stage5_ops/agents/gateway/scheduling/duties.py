@@ -25,7 +25,7 @@ from stage5_ops.agents.presence.store import Presence
 from stage5_ops.base.store.loans import ownerships_for_placement
 
 if TYPE_CHECKING:
-    from common.messaging.kafka.outbox import KafkaOutbox
+    from common.queues.kafka.outbox import KafkaOutbox
 
 
 class JoinedScheduling:
@@ -89,7 +89,7 @@ def _kafka_outbox(resources: Resources) -> KafkaOutbox | None:
     if not resources.settings.kafka:
         return None
     # Imported here, because loading the Kafka client takes time.
-    from common.messaging.kafka.bus import KafkaBus
+    from common.queues.kafka.bus import KafkaBus
 
     bus = resources.bus
     return bus.outbox(resources.clock) if isinstance(bus, KafkaBus) else None

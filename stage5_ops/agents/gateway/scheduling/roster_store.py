@@ -13,9 +13,9 @@ from redis import Redis
 from common.contracts import Info
 from common.domain.errors import BadMessage
 from common.domain.messages import Heartbeat
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import decode_row, names_of
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import decode_row, names_of
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import renew_every
 from stage5_ops.base.store.leases import StoredLease

@@ -15,7 +15,7 @@ from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 
 if TYPE_CHECKING:
-    from common.messaging.kafka.outbox import KafkaOutbox
+    from common.queues.kafka.outbox import KafkaOutbox
 
 log = logging.getLogger("dts.scans")
 

@@ -5,9 +5,9 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import LONGEST_BLOCK, redis_errors
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import LONGEST_BLOCK, redis_errors
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.agents.presence.store import SCRIPTS
 

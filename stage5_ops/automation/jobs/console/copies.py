@@ -7,7 +7,7 @@ from typing import Any, cast
 from common.features.schedules.files import schedule_from_document
 from common.features.schedules.timetable import ID
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
-from stage4_api.api.problems import FORBIDDEN, Problem
+from stage4_api.api.handling.problems import FORBIDDEN, Problem
 from stage5_ops.automation.jobs.console.editing.proposed_id import LONGEST_ID
 from stage5_ops.automation.jobs.console.lookup import jobs_of, unknown
 from stage5_ops.automation.jobs.documents import JobDocument

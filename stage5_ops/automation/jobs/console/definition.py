@@ -11,7 +11,7 @@ from common.features.workflows.defaults import as_written
 from common.text.durations import duration_text
 from common.text.phrases import phrase
 from common.text.yaml_files import yaml_text
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.lookup import find_job, is_editable, jobs_of
 from stage5_ops.automation.jobs.documents import JobDocument, is_written
 from stage5_ops.automation.jobs.model import RESPONSE_FIELDS

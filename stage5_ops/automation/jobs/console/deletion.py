@@ -4,7 +4,7 @@ from flask import Response, request
 
 from common.domain.errors import Rejected
 from common.domain.status import Answer
-from stage4_api.api.routes import retry_once
+from stage4_api.api.handling.routes import retry_once
 from stage5_ops.automation.jobs.console.editor import sent_revision
 from stage5_ops.automation.jobs.console.lookup import find_job, jobs_of, unknown
 from stage5_ops.automation.jobs.documents import JobRemoval

@@ -8,7 +8,7 @@ from flask import Response, g
 from common.domain.errors import DtsError, InvalidJob
 from common.features.schedules.timetable import ID
 from common.text.phrases import phrase
-from stage4_api.api.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
 from stage5_ops.automation.jobs.console.listing import StoreJobListing
 from stage5_ops.automation.jobs.documents import JobDocument
 from stage5_ops.automation.jobs.model import Job

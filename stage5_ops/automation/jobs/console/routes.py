@@ -1,8 +1,8 @@
 """A job's year in the REST API."""
 
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import NOT_FOUND
-from stage4_api.api.routes import ResponseSpec
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import NOT_FOUND
+from stage4_api.api.handling.routes import ResponseSpec
 from stage5_ops.automation.jobs.api_models import IDS
 from stage5_ops.automation.jobs.console.operations import JobYear, StoreJobYear
 

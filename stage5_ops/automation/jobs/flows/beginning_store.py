@@ -20,12 +20,12 @@ from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.step_spec import WorkflowTaskSpec
 from common.features.workflows.store import StoredWorkflow, check_size, encode_each
 from common.features.workflows.workflow import Workflow
+from common.redis_client.hashes import read_hashes
 from common.store.codec import decode_task
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import encode_phrases, phrase
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.base.store.tasks import StoredTask, read_tasks
 
 

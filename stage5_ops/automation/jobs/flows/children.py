@@ -18,11 +18,11 @@ from common.features.workflows.dependencies import failed_only_for_machines, wor
 from common.features.workflows.operations import retry_failed
 from common.features.workflows.store import StoredWorkflow
 from common.process.failpoints import failpoint
+from common.redis_client.fields import Field
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
 from common.text.timestamps import to_seconds
-from common.transports.redis.fields import Field
 from stage5_ops.automation.jobs.child_retry import is_undone
 from stage5_ops.automation.jobs.flows.run_values import read_child_values
 from stage5_ops.automation.jobs.flows.steps import End, Step, Wait

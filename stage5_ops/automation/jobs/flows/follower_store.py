@@ -5,10 +5,10 @@ from collections.abc import Mapping
 
 from common.domain.errors import InvalidJob
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.phrases import decode_phrases, encode_phrases, phrase
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.documents import SkippedStart
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.base.job_keys import JobKeys

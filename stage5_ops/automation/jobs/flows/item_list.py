@@ -18,10 +18,10 @@ from common.features.stage5.flows.steps import JOB, StepPlan
 from common.features.workflows.rollouts import turn_fields
 from common.features.workflows.step_spec import MAX_ITEMS
 from common.features.workflows.store import StoredWorkflow
+from common.redis_client.fields import names_of
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import phrase
-from common.transports.redis.fields import names_of
 from dts_client.param_texts import as_text
 from stage5_ops.automation.jobs.flows.binding import Binder, fields_of
 from stage5_ops.automation.jobs.flows.sources import Source, value_for, with_advice

@@ -16,11 +16,11 @@ from common.features.stage5.trust import FROM_TRUSTED
 from common.features.workflows.expansion import MACHINE, Agent
 from common.features.workflows.rollbacks import graph_of, with_earlier
 from common.features.workflows.store import StoredWorkflow
+from common.redis_client.hashes import read_hashes
 from common.store.codec import encode_submission
 from common.store.reasons import raise_if_refused
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.machines import Pins
 from stage5_ops.automation.jobs.references.runs import find
 

@@ -4,10 +4,10 @@ from common.domain.errors import InvalidWorkflow
 from common.domain.ids import task_id_of
 from common.domain.status import FINAL
 from common.features.stage5.flows.steps import ReusedRun
+from common.redis_client.hashes import read_hashes
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from common.text.timestamps import to_ms_or_zero
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.handle import source_of
 from stage5_ops.history.archive.sql.records import TaskKey

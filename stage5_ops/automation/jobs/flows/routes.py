@@ -2,10 +2,10 @@
 
 from pydantic import Field
 
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.problems import INVALID_BODY, INVALID_WORKFLOW, NOT_FOUND
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.problems import INVALID_BODY, INVALID_WORKFLOW, NOT_FOUND
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.jobs.flows.operations import LeftOutMachines
 
 

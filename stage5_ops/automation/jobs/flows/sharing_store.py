@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.flows.steps import Step
 
 

@@ -10,13 +10,13 @@ from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.features.stage5.flows.budget import within_budget
 from common.features.stage5.flows.phases import OPEN, VALUES
+from common.redis_client.connect import redis_errors
+from common.redis_client.hashes import read_hashes
 from common.store.reasons import decode_quota_reason, raise_if_refused
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import compact_json
 from common.text.phrases import encode_phrases
-from common.transports.redis.client import redis_errors
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.automation.jobs.flows.keys import DUE, TAKEN
 from stage5_ops.automation.jobs.flows.steps import End, Resolved, Step, Wait
 from stage5_ops.base.gaps import encode_gaps

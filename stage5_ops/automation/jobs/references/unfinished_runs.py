@@ -6,8 +6,8 @@ from operator import attrgetter
 
 from common.features.stage5.teams.scope import scope
 from common.features.workflows.store import StoredWorkflow
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import text_field
 from stage5_ops.automation.jobs.model import Job
 from stage5_ops.automation.open_work.rules.rule_store import RuleStore
 from stage5_ops.base.runs import Run, RunRef

@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 
 from common.domain.errors import BadSetting
 from common.text.decoding import UNSAFE
-from common.transports.tls import Tls
+from common.tls import Tls
 from dts_client.proxy import ascii_host
 from dts_client.tls import unverified_context, with_cert_file_problem
 from stage5_ops.automation.notifications.delivery.addresses import is_loopback

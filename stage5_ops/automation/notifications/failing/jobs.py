@@ -12,9 +12,9 @@ from common.domain.status import Status
 from common.features.schedules.results import LastResult, last_known_state, run_id_of
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.names import Names
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
-from common.transports.redis.fields import text_field
 from dts_client.json_types import ApiField
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.notifications.failing.branches import FAILING, MAIN, is_of_job, is_schedule

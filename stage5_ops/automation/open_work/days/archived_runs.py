@@ -4,8 +4,8 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from common.features.stage5.teams.stored_run import StoredRun
+from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
-from common.transports.redis.fields import text_field
 from stage5_ops.automation.open_work.days.store import WorkOfRun
 from stage5_ops.base.runs import RunRef
 from stage5_ops.history.archive.handle import source_of

@@ -5,10 +5,10 @@ from typing import Annotated
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route
-from stage4_api.api.requests import IN_DIGITS
-from stage4_api.api.routes import ApiModel, ResponseSpec
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route
+from stage4_api.api.handling.requests import IN_DIGITS
+from stage4_api.api.handling.routes import ApiModel, ResponseSpec
 from stage5_ops.automation.open_work.days import model
 from stage5_ops.automation.open_work.days.operations import StoreDays
 

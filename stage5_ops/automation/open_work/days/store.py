@@ -7,9 +7,9 @@ from datetime import date, timedelta
 from typing import Any
 
 from common.features.schedules.decision import ON_TIME
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.keys import CERTAIN_LISTS, DATED, OPEN_LISTS, work_key
 from stage5_ops.automation.open_work.record_store import RecordStore
 from stage5_ops.automation.open_work.records import Record

@@ -6,10 +6,10 @@ from contextlib import suppress
 from functools import cache, partial
 
 from common.domain.errors import InvalidSchedule
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.keys import work_key
 from stage5_ops.automation.open_work.rules.definitions import Document, Sources, make_rule, rule_schedule
 from stage5_ops.automation.open_work.rules.files import files_read_time

@@ -10,9 +10,9 @@ from typing import Any
 
 from common.domain.batches import batches
 from common.domain.status import Answer
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.open_work.keys import BATCH, DATED, DUE, work_key
 from stage5_ops.automation.open_work.rules.rule import Rule, parse_rule
 

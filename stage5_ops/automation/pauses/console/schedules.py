@@ -8,7 +8,7 @@ from flask import Response, request
 
 from common.domain.errors import Rejected, Unavailable
 from common.text.phrases import phrase
-from stage4_api.api.routes import retry_once
+from stage4_api.api.handling.routes import retry_once
 from stage5_ops.automation.jobs.console.job_list import LISTED
 from stage5_ops.automation.pause_records.documents import LONGEST_REASON
 from stage5_ops.automation.pauses.console.forms import back_path, count_message, warning_messages

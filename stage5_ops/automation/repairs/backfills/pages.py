@@ -12,8 +12,8 @@ from common.clock import SystemClock
 from common.domain.errors import Rejected, Unanswered
 from common.features.operations.declarations import role_of
 from common.text.timestamps import from_seconds
-from stage4_api.api.problems import NOT_FOUND, Problem
-from stage4_api.api.requests import parse_path
+from stage4_api.api.handling.problems import NOT_FOUND, Problem
+from stage4_api.api.handling.requests import parse_path
 from stage5_ops.automation.jobs.api_models import IDS
 from stage5_ops.automation.jobs.operations import StoreJobs
 from stage5_ops.automation.repairs.backfills.documents import JobBackfillPlan

@@ -2,12 +2,12 @@
 
 from pydantic import Field
 
-from stage4_api.api.answer_models import fields_from
-from stage4_api.api.operation_routes import plain_route, route_for
-from stage4_api.api.problems import INVALID_BODY, INVALID_JOB, INVALID_SCHEDULE, NOT_FOUND, Problem
-from stage4_api.api.requests import json_body
-from stage4_api.api.routes import ApiModel, Context, Reply, Request, ResponseSpec
-from stage4_api.api.schedule_models import Backfill
+from stage4_api.api.handling.answer_models import fields_from
+from stage4_api.api.handling.operation_routes import plain_route, route_for
+from stage4_api.api.handling.problems import INVALID_BODY, INVALID_JOB, INVALID_SCHEDULE, NOT_FOUND, Problem
+from stage4_api.api.handling.requests import json_body
+from stage4_api.api.handling.routes import ApiModel, Context, Reply, Request, ResponseSpec
+from stage4_api.api.more_routes.schedule_models import Backfill
 from stage5_ops.automation.jobs.api_models import IDS
 from stage5_ops.automation.repairs.backfills import documents
 from stage5_ops.automation.repairs.backfills.operations import MOST_AT_ONCE, StoreBackfills

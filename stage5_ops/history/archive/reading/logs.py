@@ -5,7 +5,7 @@ from functools import partial
 
 from common.domain.responses import LogPage
 from common.features.outputs.attempt_logs import STATE, Log, read_page, read_stored_tail
-from common.transports.redis.fields import text_field
+from common.redis_client.fields import text_field
 from stage5_ops.history.archive.keys import ARCHIVED
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedOutput, ArchivedTask

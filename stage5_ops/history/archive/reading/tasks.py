@@ -8,9 +8,9 @@ from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, as_text
 from common.domain.task import Task
 from common.features.queries.reader import Progress, decode_progress
+from common.redis_client.fields import names_of
 from common.store.base import MAX_SUMMARY_BYTES, Hash, decode_hash
 from common.store.reasons import decode_entry
-from common.transports.redis.fields import names_of
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of, lost_row
 from stage5_ops.history.archive.sql.records import ArchivedTask
 from stage5_ops.history.archive.store.live import LiveStore

@@ -11,7 +11,7 @@ from common.features.schedules.results import RunState, decode_run_state, workfl
 from common.features.stage5.teams.indexes import RunScope
 from common.features.workflows.dependencies import WorkflowTaskState
 from common.features.workflows.store import MEMBER_FIELDS, StoredWorkflow, decode_members
-from common.transports.redis.fields import text_field
+from common.redis_client.fields import text_field
 from stage5_ops.history.archive.reading.source import ArchiveSource, ArchiveUnavailable, key_of
 from stage5_ops.history.archive.sql.records import TaskKey
 from stage5_ops.history.archive.store.live import LiveStore

@@ -7,9 +7,9 @@ from typing import Any
 from redis import Redis
 
 from common.features.queries.overview import Health
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import names_of
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import names_of
 from stage5_ops.base.overview import ArchiveState
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.keys import ArchiveKeys

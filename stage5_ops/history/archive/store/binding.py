@@ -12,11 +12,11 @@ from common.domain.status import Answer
 from common.features.upgrades.agents import is_of_stage_5
 from common.features.upgrades.store import UPGRADE
 from common.features.upgrades.versions import ARCHIVE, ARCHIVED_INPUT
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.keys import Keys
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.objects.names import LASTING
 

@@ -5,8 +5,8 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
-from common.transports.redis.client import redis_errors
 from dts_tools.doctor.scanning import scan_members
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.history.archive.keys import ArchiveKeys

@@ -3,8 +3,8 @@
 import json
 import math
 
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.base.job_keys import JobKeys
 from stage5_ops.base.store.jobs import JobHash, field_of_jobs
 from stage5_ops.history.archive.sql.retention import DeletedJob, Keeps

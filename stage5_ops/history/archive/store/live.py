@@ -9,10 +9,10 @@ from common.domain.query import Query
 from common.domain.status import Status
 from common.features.queries.search import IndexEntry, TaskFinder, WorkflowFinder
 from common.features.stage5.teams.indexes import RunScope, with_scope
+from common.redis_client.connect import redis_errors
 from common.store.base import Hash
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.records import ListEntry, TaskKey
 from stage5_ops.history.archive.store.binding import SCRIPTS

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from common.domain.output import as_bytes
 from common.domain.task import Task
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 
 
 def log_size(store: TaskStore, task_id: str, attempt: int) -> int:

@@ -9,7 +9,7 @@ from urllib.parse import unquote, urlsplit
 from redis import Redis
 from redis.exceptions import ResponseError
 
-from common.transports.redis.client import redis_errors
+from common.redis_client.connect import redis_errors
 from stage5_ops.base.container import Container
 from stage5_ops.base.valkey import SOCKET
 

@@ -5,10 +5,10 @@ from typing import Any
 
 from redis import Redis
 
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.keys import Keys
 from common.store.scripts import Scripts
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.records import AuditRecord
 from stage5_ops.history.archive.store.binding import SCRIPTS

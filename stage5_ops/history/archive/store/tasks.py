@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from common.features.queries.agents import scored_members
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import Field, decode_row, mark_field, names_of, number_field
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import Field, decode_row, mark_field, names_of, number_field
 from stage5_ops.base.store.field_reads import read_fields
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.keys import ARCHIVED, DELETED, NEEDED_BY, OUTPUT_LEFT, RESULT_LEFT, REVISION

@@ -6,10 +6,10 @@ import secrets
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.base.store.tasks import StoredTask
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.archive.sql.records import ArchivedOutput

@@ -2,11 +2,11 @@
 
 from common.domain.output import as_bytes
 from common.features.stage5.run_warnings import upload_lost
+from common.redis_client.connect import redis_errors
+from common.redis_client.when_full import write_when_full
 from common.store.base import milliseconds
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.when_full import write_when_full
 from stage5_ops.base.agent_api.artifact_protocol import ValuePieceRequest
 from stage5_ops.history.archive.keys import ArchiveKeys
 from stage5_ops.history.artifacts.keys import VALUE

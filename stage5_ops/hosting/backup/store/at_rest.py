@@ -7,7 +7,7 @@ from typing import Any
 from redis import Redis, exceptions
 from redis.connection import AbstractConnection
 
-from common.transports.redis.client import redis_errors
+from common.redis_client.connect import redis_errors
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.file import Progress
 

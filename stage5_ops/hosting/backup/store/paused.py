@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from redis import Redis, exceptions
 
-from common.transports.redis.binary import wheel_binary
-from common.transports.redis.client import redis_errors
+from common.redis_client.binary import wheel_binary
+from common.redis_client.connect import redis_errors
 from stage5_ops.hosting.backup.store.records import Record
 from stage5_ops.hosting.backup.store.snapshot import SILENT_FOR, NoSnapshot
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Sequence
 from redis import exceptions
 
 from common.domain.output import as_bytes
+from common.redis_client.connect import redis_errors
+from common.redis_client.errors import find_error_rule
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
-from common.transports.redis.errors import find_error_rule
 from stage5_ops.hosting.backup.errors import BackupError
 from stage5_ops.hosting.backup.selection import KeySelection
 from stage5_ops.hosting.backup.store.records import Command

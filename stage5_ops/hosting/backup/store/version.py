@@ -4,7 +4,7 @@ from redis import Redis
 from redis.exceptions import ResponseError
 
 from common.domain.errors import Unavailable
-from common.transports.redis.client import redis_errors
+from common.redis_client.connect import redis_errors
 
 
 def product_and_version(redis: Redis) -> tuple[str, str] | None:

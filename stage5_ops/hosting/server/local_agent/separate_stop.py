@@ -11,10 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from common.domain.errors import Unavailable
+from common.redis_client.connect import connect
 from common.settings import Settings
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from stage1_mvp.agent.safety.fence import FENCE_PROCESS_NAME
 from stage5_ops.base.agent_api.protocol import WHILE_STOPPING
 from stage5_ops.base.store.leases import StoredLease, read_lease

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 from redis import Redis, exceptions
 
 from common.domain.errors import Unavailable
+from common.redis_client.connect import connect
+from common.redis_client.replication import PROGRESS, PROGRESS_DATABASE
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
-from common.transports.redis.replication import PROGRESS, PROGRESS_DATABASE
 from stage5_ops.base.cluster import SERVICE, PrivateAddress
 from stage5_ops.system.problems.finding.sentinel_store import is_blind
 from stage5_ops.system.problems.servers_store import ExpectedServer, ExpectedServers

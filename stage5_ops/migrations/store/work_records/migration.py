@@ -15,10 +15,10 @@ from typing import Any
 from common.domain.batches import batches
 from common.domain.errors import InvalidSchedule
 from common.features.stage5.teams.stored_run import StoredRun
+from common.redis_client.connect import redis_errors
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.jobs.store import JobStore
 from stage5_ops.automation.open_work.keys import BATCH, DATED, work_key
 from stage5_ops.automation.open_work.owed.reasons import Owed

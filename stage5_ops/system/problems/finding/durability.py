@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from common.domain.errors import UnsafeServer
+from common.redis_client.connect import check_server_safety
 from common.text.phrases import phrase
-from common.transports.redis.client import check_server_safety
 from stage5_ops.base.problems import Problem, ProblemKind
 from stage5_ops.system.problems.finding.survey import Survey
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from redis import exceptions
 
-from common.transports.redis.sentinel import SentinelUrl, sentinel_client
+from common.redis_client.sentinel import SentinelUrl, sentinel_client
 
 
 class RedisLosses(NamedTuple):

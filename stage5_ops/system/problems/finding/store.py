@@ -7,13 +7,13 @@ from common.features.queries.agents import scored_members
 from common.features.queries.waiting import SEEN_WITHIN
 from common.features.schedules.store import StoredSchedule
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, guest_limit
+from common.redis_client.connect import redis_errors
+from common.redis_client.fields import names_of
+from common.redis_client.hashes import read_hashes
 from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from common.text.timestamps import to_seconds_or_zero
-from common.transports.redis.client import redis_errors
-from common.transports.redis.fields import names_of
-from common.transports.redis.hashes import read_hashes
 from stage5_ops.access.secrets.keys import SecretKeys
 from stage5_ops.agents.presence.keys import GatewayKeys
 from stage5_ops.automation.late_runs.keys import LateKeys

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from pydantic import TypeAdapter
 
+from common.redis_client.errors import is_disk_full
 from common.text.phrases import phrase
-from common.transports.redis.errors import is_disk_full
 from stage5_ops.base.problems import Problem, ProblemKind
 
 log = logging.getLogger("dts.problems")

@@ -2,8 +2,8 @@
 
 from common.features.queries.agents import scored_members
 from common.features.stage5.teams.projects import DEFAULT_PROJECT
+from common.redis_client.connect import redis_errors
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.automation.notifications.keys import NotificationKeys
 
 

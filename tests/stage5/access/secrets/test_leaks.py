@@ -14,8 +14,8 @@ import pytest
 import urllib3
 from kafka import TopicPartition
 
-from common.transports.kafka.client import KafkaConnections, end_offsets
-from common.transports.redis.client import connect
+from common.queues.kafka.client.connections import KafkaConnections, end_offsets
+from common.redis_client.connect import connect
 from dts_client import Client
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.stages import RoleCounts

@@ -8,7 +8,7 @@ import pytest
 
 from common.domain.errors import Unavailable
 from common.domain.status import Status
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_client.json_types import Document
 from stage5_ops.agents.gateway.operations import Gateway
 from stage5_ops.base.agent_api.protocol import PREFIX, credential_hash

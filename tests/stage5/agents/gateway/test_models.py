@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from pydantic import BaseModel, create_model
 
-from stage4_api.api.routes import ApiModel
+from stage4_api.api.handling.routes import ApiModel
 from stage5_ops.base.agent_api.protocol import Model
 
 THREADS = 6

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from common.domain.status import Status
-from common.transports.tls import Tls
+from common.tls import Tls
 from tests.stage5.agents.http.application import serving
 from tests.stage5.agents.http.conftest import Caller
 from tests.support.certificates import create_certificate, create_issuing_ca

@@ -15,7 +15,7 @@ from common.features.task_hooks import STAGE_5_FIELDS
 from common.features.upgrades.versions import FEATURES, FIELDS
 from common.features.workflows.expansion import AgentSelection, expand_tasks
 from common.features.workflows.workflow import Workflow
-from common.messaging.redis.list import RedisListQueue
+from common.queues.redis.list import RedisListQueue
 from common.service.store_service import StoreService
 from common.startup.announcer import FeatureAnnouncer
 from stage1_mvp.agent.intake import Intake, decode, encode

@@ -10,8 +10,8 @@ import pytest
 from redis import Redis
 
 from common.domain.status import Answer
+from common.redis_client.connect import connect
 from common.store.keys import Keys
-from common.transports.redis.client import connect
 from dts_client import Client
 from dts_tools.lab.until import until
 from stage5_ops.automation.approvals.operations import StoreApprovals

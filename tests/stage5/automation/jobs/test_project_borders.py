@@ -23,7 +23,7 @@ from common.domain.task import Submission
 from common.features.basic_store import BasicStore
 from common.features.schedules.schedule import Schedule
 from common.features.workflows.workflow import Workflow
-from common.messaging.redis.list import RedisListQueue
+from common.queues.redis.list import RedisListQueue
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds
 from dts_client.status import Submitted

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from common.redis_client.connect import connect
 from common.store.keys import Keys
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_tools.lab.profile import Profile
 from dts_tools.lab.servers.redis import redis_binary
 from stage5_ops.access.tokens.keys import TokenKeys

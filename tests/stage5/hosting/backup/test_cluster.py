@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from common.transports.redis.sentinel import parse_sentinel_url
+from common.redis_client.sentinel import parse_sentinel_url
 from dts_tools.lab.until import until
 from stage5_ops.system.problems.finding.sentinel_store import read_losses
 from stage5_ops.system.problems.servers_store import ExpectedServers

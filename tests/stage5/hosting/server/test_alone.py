@@ -9,8 +9,8 @@ from tempfile import mkdtemp
 
 import pytest
 
+from common.redis_client.connect import connect
 from common.store.tasks import TaskStore
-from common.transports.redis.client import connect
 from dts_client import Client, Status
 from dts_tools.lab.until import until
 from stage5_ops.base.data_directory import DataDirectory

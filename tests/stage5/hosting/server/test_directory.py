@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from common.domain.errors import BadSetting, Unready
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from stage5_ops.base.data_directory import DataDirectory, DirectoryInUse
 from stage5_ops.base.data_option import default_path
 from stage5_ops.hosting.server.addresses import Address

@@ -9,9 +9,9 @@ import pytest
 from common.domain.errors import Unanswered, Unready
 from common.domain.status import Status
 from common.features.queries.watches import END
+from common.redis_client.connect import redis_errors
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.redis.client import redis_errors
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
 from stage5_ops.base.valkey import Valkey
 from stage5_ops.hosting.server.store_client import embedded_client

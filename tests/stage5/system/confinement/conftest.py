@@ -172,7 +172,7 @@ def teams(
     redis: Redis, local_archive: Archive, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, theirs: str
 ) -> Iterator[Teams]:
     # A stream without output then sends its second part at once.
-    monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
+    monkeypatch.setattr("stage4_api.api.more_routes.output.KEEPALIVE_EVERY", 0.0)
     monkeypatch.setattr("stage5_ops.automation.webhooks.routes.REFUSAL_TAKES", 0.0)
     # Otherwise a warning could come from the list of agents that was read before all had joined.
     monkeypatch.setattr("common.features.queries.documents.FRESH", 0.0)

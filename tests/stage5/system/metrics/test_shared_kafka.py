@@ -9,13 +9,13 @@ import pytest
 from redis import Redis
 
 from common.clock import SystemClock
-from common.messaging.kafka.bus import DISPATCH_TOPIC, KafkaBus
-from common.messaging.kafka.queue import dead_letter_topic
+from common.queues.kafka.bus import DISPATCH_TOPIC, KafkaBus
+from common.queues.kafka.client.connections import KafkaConnections
+from common.queues.kafka.client.internals import Admin
+from common.queues.kafka.queue import dead_letter_topic
 from common.store.keys import Keys
 from common.store.leases import Leases
 from common.store.tasks import TaskStore
-from common.transports.kafka.client import KafkaConnections
-from common.transports.kafka.internals import Admin
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.until import until
 from stage5_ops.system.metrics.manager import traffic_poller

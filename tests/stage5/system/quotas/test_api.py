@@ -14,7 +14,7 @@ from redis import Redis
 from common.process.tokens import Token
 from dts_tools.lab.until import until
 from stage4_api.api import app
-from stage4_api.api.routes import Context
+from stage4_api.api.handling.routes import Context
 from stage5_ops.console import caching_service
 from stage5_ops.console.live import SINCE
 from tests.stage5.access.trust.office import PLAIN

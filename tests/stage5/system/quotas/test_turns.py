@@ -7,7 +7,7 @@ import pytest
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.features.schedules.schedule import Schedule
-from common.messaging.redis.list import RedisListQueue
+from common.queues.redis.list import RedisListQueue
 from stage1_mvp.agent.intake import Intake, decode, encode
 from stage5_ops.automation.jobs.flows.follower_store import FollowerStore
 from stage5_ops.automation.jobs.flows.store import StepStore

@@ -12,7 +12,7 @@ from tests.stage5.system.runners.world import Visitor, World
 @pytest.fixture
 def world(redis: Redis, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
     # A stream without output then sends its second part at once.
-    monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
+    monkeypatch.setattr("stage4_api.api.more_routes.output.KEEPALIVE_EVERY", 0.0)
     made = World(redis, tmp_path)
     yield made
     made.app.stop()

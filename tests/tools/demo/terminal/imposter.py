@@ -7,9 +7,9 @@ from typing import Any, Self
 
 from redis import Redis
 
+from common.redis_client.connect import connect
 from common.store.keys import Keys
 from common.store.leases import Leases
-from common.transports.redis.client import connect
 
 
 class Imposter:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.demo.engine.task_processes import task_processes
 from dts_tools.lab.until import until
 from tests.tools.demo.terminal.conftest import Dts

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 from redis import Redis
 
+from common.redis_client.connect import connect
 from common.store.keys import Keys
-from common.transports.redis.client import connect
 from dts_tools.demo.engine.names import ScenarioNames
 from dts_tools.demo.engine.probe import SystemSize
 from dts_tools.demo.engine.scenario import Scenario

@@ -8,7 +8,7 @@ from flask import Response, request
 
 from common.domain.errors import DtsError, InvalidJob
 from common.features.operations.declarations import role_of
-from stage4_api.api.problems import BAD_REQUEST, NOT_FOUND, Problem
+from stage4_api.api.handling.problems import BAD_REQUEST, NOT_FOUND, Problem
 from stage5_ops.automation.open_work.days.console.cells import hour_bars, look_of, looks_among, spans_of
 from stage5_ops.automation.open_work.days.console.run_ends import read_ends
 from stage5_ops.automation.open_work.days.model import DayTable

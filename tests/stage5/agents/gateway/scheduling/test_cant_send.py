@@ -4,8 +4,8 @@ from contextlib import closing
 
 from common.domain.messages import CANT_SEND
 from common.domain.status import Status
-from common.messaging.kafka.bus import KafkaBus
-from common.transports.kafka.client import KafkaConnections
+from common.queues.kafka.bus import KafkaBus
+from common.queues.kafka.client.connections import KafkaConnections
 from stage5_ops.agents.gateway.scheduling.unreachable import UnreachableScan
 from tests.stage3.conftest import BusLeaderHarness, harness
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from common.messaging.kafka.bus import DISPATCH_TOPIC
-from common.transports.kafka.client import KafkaConnections
+from common.queues.kafka.bus import DISPATCH_TOPIC
+from common.queues.kafka.client.connections import KafkaConnections
 from dts_tools.lab.until import until
-from tests.common.transports.test_kafka_brokers import second_broker
+from tests.common.queues.test_kafka_brokers import second_broker
 from tests.conftest import OwnServers
 from tests.stage5.agents.joined.by_hand import AgentByHand
 from tests.stage5.roles import WITHIN, Roles, roles

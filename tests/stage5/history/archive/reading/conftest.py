@@ -12,8 +12,8 @@ from tests.stage5.history.archive.reading.history import History
 @pytest.fixture(autouse=True)
 def _no_cache_and_no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stage5_ops.console.caching_service.FRESH", {})
-    monkeypatch.setattr("stage4_api.api.output.KEEPALIVE_EVERY", 0.0)
-    monkeypatch.setattr("stage4_api.api.output.LATE", 0.0)
+    monkeypatch.setattr("stage4_api.api.more_routes.output.KEEPALIVE_EVERY", 0.0)
+    monkeypatch.setattr("stage4_api.api.more_routes.output.LATE", 0.0)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from common.transports.redis.client import connect
+from common.redis_client.connect import connect
 from dts_tools.lab.until import until
 from tests.conftest import OwnRedis
 from tests.stage5.roles import WITHIN, Roles, roles

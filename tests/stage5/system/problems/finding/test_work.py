@@ -11,7 +11,7 @@ from common.domain.status import Status
 from common.features.queries.overview import Member
 from common.features.schedules.decision import Decision
 from common.features.schedules.schedule import Schedule
-from common.messaging.kafka.replicas import Replicas
+from common.queues.kafka.replicas import Replicas
 from common.store.assign import Deferral
 from common.store.base import Limits
 from common.store.tasks import TaskStore

@@ -1,1 +1,0 @@
-"""Queues and the message bus: on Redis lists, on Kafka topics, or in memory."""

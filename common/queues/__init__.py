@@ -1,0 +1,1 @@
+"""The implementations of Queue and Bus: Redis lists, Kafka topics, and memory. factory.py chooses one."""

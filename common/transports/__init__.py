@@ -1,1 +1,0 @@
-"""Connections to Redis and Kafka, with TLS. Each adapter translates the errors of its library."""

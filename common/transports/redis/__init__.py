@@ -1,1 +1,0 @@
-"""The clients of Redis, also with Sentinels and replicas."""

@@ -1,0 +1,1 @@
+"""The routes beyond the four required ones, which are in ../tasks.py."""

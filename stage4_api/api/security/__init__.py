@@ -1,0 +1,1 @@
+"""Who may use the API: tokens, roles, rate limits, and the log of refusals."""

@@ -1,0 +1,1 @@
+"""The HTTP server that runs the application, with TLS."""
