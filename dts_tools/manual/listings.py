@@ -1,4 +1,4 @@
-"""Adds source code to the READMEs of the stages: tiny files, excerpts of real files, and links to those."""
+"""Adds source code to the READMEs of the stages: tiny files, and excerpts of real files."""
 
 import re
 from collections.abc import Iterable
@@ -9,11 +9,10 @@ from dts_tools.learning_path.reading import Comparison, ReadingGuide, as_markdow
 from dts_tools.learning_path.source import Excerpt
 from dts_tools.tiny.shows import TOUR, shows_of
 
-EXCERPTS = "<!-- `make docs` inserts the excerpts here -->"
+EXCERPTS = re.compile(r"<!-- make reference: excerpts .*?<!-- /reference -->", re.DOTALL)
+"""The table of links to the excerpts, which a README has for readers of the repository."""
 FAULT_ROW = re.compile(r"^(\| .+)( \| `dts tiny \d --show ([\w-]+)` \|)", re.MULTILINE)
 HEADING = re.compile(r"^(##+) ", re.MULTILINE)
-NAMED_FILE = re.compile(r"^```(?s:.*?)^```|(?<!\[)`((?:common|stage\d_\w+)/[\w/]+\.(?:py|lua))`", re.MULTILINE)
-"""Its group is a path. Code blocks match without the group, so that paths in them are skipped."""
 
 
 def fault_lines(root: Path, stage: int) -> dict[str, tuple[str, int]]:
@@ -31,22 +30,14 @@ def fault_lines(root: Path, stage: int) -> dict[str, tuple[str, int]]:
     return found
 
 
-def named_files(root: Path, readme: str) -> list[str]:
-    """Return the source files that a text names, in its order."""
-    return [file for file in dict.fromkeys(NAMED_FILE.findall(readme)) if (root / file).is_file()]
-
-
 def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
-    """Return a README with the tiny files before its table of faults. Other files link to their `source_page`."""
-    faults, named = fault_lines(root, stage), named_files(root, readme)
+    """Return a README with the tiny files before its table of faults, in the order in which it names them."""
+    faults = fault_lines(root, stage)
     paths = [*root.glob(f"stage{stage}_*/tiny_*.py"), *sorted(root.glob(f"stage{stage}_*/tiny/[!_]*.py"))]
     tiny = [path.relative_to(root).as_posix() for path in paths]
-    tiny.sort(key=[*named, *tiny].index)
-
-    def link_file(name: re.Match[str]) -> str:
-        if name[1] in tiny:
-            return f'<a href="#{Path(name[1]).stem}">{name[0]}</a>'
-        return f"[{name[0]}](../{name[1]}.md)" if name[1] in named else name[0]
+    tiny.sort(key=readme.index)
+    for file in tiny:
+        readme = readme.replace(f"](../{file})", f"](#{Path(file).stem})")
 
     def link_fault(row: re.Match[str]) -> str:
         if row[3] == TOUR:
@@ -55,7 +46,7 @@ def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
         label = texts("line", file=Path(file).name, number=number)
         return f'{row[1]}<br><a href="#line-{Path(file).stem}-{number}">{label}</a>{row[2]}'
 
-    readme = FAULT_ROW.sub(link_fault, NAMED_FILE.sub(link_file, readme))
+    readme = FAULT_ROW.sub(link_fault, readme)
     *_, heading = HEADING.finditer(readme, 0, readme.index('<a href="#line-'))
     listings = [_listing(root, file, {number for name, number in faults.values() if name == file}) for file in tiny]
     section = [f"{heading[1]} {texts('tiny_code')}", texts("marked"), *listings]
@@ -64,7 +55,7 @@ def with_code(root: Path, stage: int, readme: str, texts: Texts) -> str:
 
 def with_excerpts(readme: str, guide: ReadingGuide) -> str:
     """Return a README with the excerpts of `dts read`. Raises ValueError if it has no marker for them."""
-    before, after = readme.split(EXCERPTS)
+    before, after = EXCERPTS.split(readme)
     return before + as_markdown(guide, _side_by_side) + after
 
 

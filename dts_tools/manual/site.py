@@ -24,17 +24,24 @@ from dts_tools.demo.engine.texts import load
 from dts_tools.learning_path.reading import reading_guide
 from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
-from dts_tools.manual.listings import named_files, source_page, with_code, with_excerpts
+from dts_tools.manual.listings import with_code, with_excerpts
 from dts_tools.manual.recordings import STAGES, record_demos
+from dts_tools.manual.source_links import with_source_pages
 from dts_tools.tiny.versions import VERSIONS
 
 ROOT = Path(__file__).parents[2]
 BUILD = ROOT / "build" / "docs"
 SOURCE = BUILD / "source"
-FILES = ("*.md", "LICENSE", "docs/**/*.md", "docs/images/*", "stage*_*/README*.md", "dts_client/README.md")
+FILES = (
+    "*.md",
+    "LICENSE",
+    "docs/**/*.md",
+    "docs/images/*",
+    "stage*_*/README*.md",
+    "common/README*.md",
+    "dts_client/README.md",
+)
 DEMO_HEADING = re.compile(r"^## .*(demo|演示)\n", re.MULTILINE)
-SOURCE_LINK = re.compile(r"\]\(\.\./([\w/]+\.py)\)")
-"""A link from a page in docs/ to a source file."""
 
 MERMAID_VERSION = "12.4.0"
 MERMAID_SHA512 = "cII7fR5OzFkskAY3AYYOR7q0Hk3ZFEZS4Gu3h5tSxgHnOpoyhpzYScPUifyOx2voCuIGpjkQKPJ2NxjTiozXKQ=="
@@ -60,7 +67,7 @@ def main() -> None:
     if subprocess.run(command, check=False).returncode:
         sys.exit("Zensical can't build the site. Correct the repository's files, not their copies in build/docs.")
     if broken := broken_links(BUILD / "site"):
-        advice = "Correct these links in the Markdown files. Name a source file as `path`, without a link."
+        advice = "Correct these links in the Markdown files."
         sys.exit("\n".join([*broken, advice]))
     click.echo("To read it, run: python3 -m http.server --bind 127.0.0.1 --directory build/docs/site")
 
@@ -81,13 +88,10 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
         language = "zh-CN" if name.endswith(".zh-CN.md") else "en"
         stage = int(found[1]) if (found := re.match(r"stage(\d)_", name)) else 0
         if stage in VERSIONS:
-            for file in named_files(ROOT, text):
-                _add_source_page(source, file)
             text = with_code(ROOT, stage, text, load("dts_tools.manual", language))
-        if page.parent.name == "docs":
-            text = _with_source_pages(source, text)
         if stage:
             text = with_excerpts(text, reading_guide(stage, language))
+        text = with_source_pages(ROOT, source, name, text)
         if stage or name.startswith(("README.", "docs/teaching.", "docs/index.")):
             links = _demo_links([stage] if stage else STAGES, recorded, language, os.path.relpath(source, page.parent))
             heading = DEMO_HEADING.search(text) if stage else None
@@ -96,18 +100,6 @@ def extend_pages(source: Path, recorded: Collection[int]) -> None:
         if language != "en":
             text = f"---\nlang: {language}\n---\n{join_lines(text)}"
         page.write_text(text, encoding="utf-8")
-
-
-def _with_source_pages(source: Path, text: str) -> str:
-    """Make a page for each source file that a text links, and return the text with links to those pages."""
-    for file in SOURCE_LINK.findall(text):
-        _add_source_page(source, file)
-    return SOURCE_LINK.sub(r"](../\1.md)", text)
-
-
-def _add_source_page(source: Path, file: str) -> None:
-    (source / file).parent.mkdir(parents=True, exist_ok=True)
-    (source / f"{file}.md").write_text(source_page(ROOT, file), encoding="utf-8")
 
 
 def _demo_links(stages: Sequence[int], recorded: Collection[int], language: str, top: str) -> str:

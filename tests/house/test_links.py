@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.doc_pages import ROOT
 
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/*.md")])
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/*.md"), *ROOT.glob("common/*.md")])
 LINK = re.compile(r"\]\((?!https?://|#)([^)#]+)(?:#[^)]*)?\)")
 CODE_PATH = re.compile(r"`((?:benchmarks|common|docs|dts_tools|tests|stage\d_\w+)/[\w./-]*)`")
 
@@ -19,6 +19,12 @@ def test_links_and_paths_exist(page: Path) -> None:
     missing = [link for link in LINK.findall(text) if not (page.parent / link).exists()]
     missing += [path for path in CODE_PATH.findall(text) if not (ROOT / path).exists()]
     assert missing == []
+
+
+@pytest.mark.parametrize("page", sorted(ROOT.glob("stage*_*/README*.md")), ids=lambda page: str(page.relative_to(ROOT)))
+def test_each_path_in_the_readme_of_a_stage_is_a_link(page: Path) -> None:
+    text = page.read_text()
+    assert [path[1] for path in CODE_PATH.finditer(text) if text[path.start() - 1] != "["] == []
 
 
 def test_every_documented_make_target_exists() -> None:

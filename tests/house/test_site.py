@@ -107,13 +107,26 @@ def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_p
     assert "Demo 2 was not recorded" in (tmp_path / "stage2_zk/README.md").read_text()
 
 
-def test_a_link_to_a_source_file_leads_to_a_page_with_its_code(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("written", "shown"),
+    [
+        ("[providers](../common/rpc/providers.py)", "[providers](../common/rpc/providers.py.md)"),
+        (
+            "[providers](../common/rpc/providers.py#L7-L9)",
+            "[providers](../common/rpc/providers.py.md#line-providers-7)",
+        ),
+        ("[a folder](../common/rpc/)", "a folder"),
+        ("[missing](../common/rpc/missing.py)", "[missing](../common/rpc/missing.py)"),
+    ],
+)
+def test_a_link_to_a_source_file_leads_to_a_page_with_its_code(tmp_path: Path, written: str, shown: str) -> None:
     page = tmp_path / "docs/page.md"
     page.parent.mkdir()
-    page.write_text("See [the providers](../common/rpc/providers.py).")
+    page.write_text(written)
     extend_pages(tmp_path, recorded=[])
-    assert page.read_text() == "See [the providers](../common/rpc/providers.py.md)."
-    assert "def register_provider" in (tmp_path / "common/rpc/providers.py.md").read_text()
+    assert page.read_text() == shown
+    listings = [file.read_text() for file in tmp_path.rglob("*.py.md")]
+    assert ["def register_provider" in listing for listing in listings] == [True] * shown.count(".py.md")
 
 
 @pytest.mark.parametrize(("language", "name"), [("en", "README.md"), ("zh-CN", "README.zh-CN.md")])

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from tests.support.doc_pages import ROOT
 
-PAGES = sorted(ROOT.glob("docs/**/*.md"))
+PAGES = sorted([*ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/README*.md")])
 _START, _END = "<!-- make reference", "<!-- /reference -->"
 _BLOCK = re.compile(rf"^{_START}: ([\w -]+) -->\n.*?^{_END}$", re.MULTILINE | re.DOTALL)
 

@@ -12,6 +12,7 @@ from stage4_api.api.app import ROUTES
 from tests.reference.blocks import table
 from tests.reference.commands import commands, options
 from tests.reference.settings import settings
+from tests.reference.stages import design, excerpts
 from tests.stage5.metric_catalogue import all_metrics
 from tests.support.doc_pages import ROOT
 
@@ -71,5 +72,18 @@ def decisions() -> str:
 
 GENERATORS: dict[str, Callable[..., str]] = {
     generator.__name__: generator
-    for generator in (commands, decisions, invariants, keys, metrics, options, routes, rules, settings, variables)
+    for generator in (
+        commands,
+        decisions,
+        design,
+        excerpts,
+        invariants,
+        keys,
+        metrics,
+        options,
+        routes,
+        rules,
+        settings,
+        variables,
+    )
 }

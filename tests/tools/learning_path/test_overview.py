@@ -72,7 +72,7 @@ def test_the_files_are_those_that_the_readmes_and_the_guide_recommend() -> None:
     for number in range(1, 6):
         readme = (ROOT / BUILT_IN[str(number)] / "README.md").read_text()
         section = readme.partition("### The files")[2].partition("\n#")[0]
-        assert list(FIRST_FILES[number]) == re.findall(r"^\| `(.+?)`", section, re.MULTILINE)
+        assert list(FIRST_FILES[number]) == re.findall(r"^\| \[`(.+?)`", section, re.MULTILINE)
     assert set(FIRST_FILES[5]) < set(reading_guide(5, "en").files)
 
 
