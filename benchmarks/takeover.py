@@ -11,7 +11,7 @@ from contextlib import ExitStack
 
 import click
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.term import Term
 from dts_tools.lab.cluster.cluster import Cluster
 from dts_tools.lab.cluster.infra import servers
@@ -37,7 +37,7 @@ class TakeoverObserver:
         until(lambda: self.there)
         self.registry.campaign(ELECTION, "agent-2", self._lead)
 
-    def _changed(self, members: Mapping[str, Info]) -> None:
+    def _changed(self, members: Mapping[str, MemberInfo]) -> None:
         self.there = self.there or MEMBER in members
         if self.there and MEMBER not in members:
             self.gone = time.monotonic()

@@ -5,31 +5,38 @@ every wait has a time limit. The docstrings here are not repeated in the impleme
 """
 
 from common.contracts.queue import Message, Queue
-from common.contracts.registry import Closing, Info, Registration, Registry
+from common.contracts.registry import Closeable, MemberInfo, Registration, Registry
 from common.contracts.roles.agent import Inbox, Report
-from common.contracts.roles.bus import Beats, Bus, Dispatches, Inlet, Orders, Traffic
+from common.contracts.roles.bus import (
+    Bus,
+    ControlMessageSender,
+    Dispatches,
+    HeartbeatSubscription,
+    QueueStats,
+    QueueSubscription,
+)
 from common.contracts.roles.executor import Cancellation, Executor, Output
 from common.contracts.roles.strategy import Candidate, Candidates, Strategy
 
 __all__ = [
-    "Beats",
     "Bus",
     "Cancellation",
     "Candidate",
     "Candidates",
-    "Closing",
+    "Closeable",
+    "ControlMessageSender",
     "Dispatches",
     "Executor",
+    "HeartbeatSubscription",
     "Inbox",
-    "Info",
-    "Inlet",
+    "MemberInfo",
     "Message",
-    "Orders",
     "Output",
     "Queue",
+    "QueueStats",
+    "QueueSubscription",
     "Registration",
     "Registry",
     "Report",
     "Strategy",
-    "Traffic",
 ]

@@ -9,7 +9,7 @@ from typing import Any, Protocol
 
 from common.domain.term import Term
 
-Info = Mapping[str, Any]
+MemberInfo = Mapping[str, Any]
 """The data that a member registers about itself: a JSON object that includes its `boot`."""
 
 
@@ -26,7 +26,7 @@ class Registration(Protocol):
         ...
 
 
-class Closing(Protocol):
+class Closeable(Protocol):
     """A background activity that runs until it is closed."""
 
     def close(self) -> None: ...
@@ -39,15 +39,15 @@ class Registry(Protocol):
     Only `members` and `leader` need a reply at once, and raise Unavailable without one.
     """
 
-    def register(self, group: str, member: str, info: Info) -> Registration:
+    def register(self, group: str, member: str, info: MemberInfo) -> Registration:
         """Register in `group` for as long as this process lives. A member's new boot replaces its old one at once."""
         ...
 
-    def members(self, group: str) -> Mapping[str, Info]:
+    def members(self, group: str) -> Mapping[str, MemberInfo]:
         """Read the current members, without a cache. The info of a member is empty if it can't be read."""
         ...
 
-    def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> Closing:
+    def watch(self, group: str, changed: Callable[[Mapping[str, MemberInfo]], None]) -> Closeable:
         """Call `changed` with all members: first with the current ones, then after each change.
 
         It continues after outages, and after the group was deleted by hand. `changed` must return soon, and is called
@@ -55,7 +55,7 @@ class Registry(Protocol):
         """
         ...
 
-    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
+    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closeable:
         """Run in the leader election named `office`. Each time it is won, call `lead` with the term, in a new thread.
 
         `lead` must return soon after `term.lost` is set. If it returns earlier, leadership is released. Either way the

@@ -11,10 +11,10 @@ from typing import Any
 
 from redis import Redis
 
-from common.contracts import Bus, Inlet, Message, Orders, Queue, Traffic
+from common.contracts import Bus, ControlMessageSender, Message, Queue, QueueStats, QueueSubscription
 from common.domain.errors import BadMessage, Unanswered
 from common.domain.ids import IdGenerator
-from common.domain.messages import Order
+from common.domain.messages import ControlMessage
 from common.process.extensions import describe_error, implementing, load_part
 from common.queues.redis.bus import RedisBus
 from common.settings import Settings
@@ -47,12 +47,12 @@ class QueueBus(RedisBus):
     def __init__(self, queue: QueueClass, settings: Settings, client: Callable[..., Redis], ids: IdGenerator) -> None:
         super().__init__(client, Keys(settings.namespace), ids, settings.session)
         self._connect = partial(queue, settings)
-        self._inboxes: dict[str, Inlet[Order]] = {}
+        self._inboxes: dict[str, QueueSubscription[ControlMessage]] = {}
 
-    def orders(self) -> Orders:
+    def orders(self) -> ControlMessageSender:
         return self
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         for order in orders:
             self.warm([order.agent])
             self._inboxes[order.agent].put(order.parts())
@@ -68,13 +68,13 @@ class QueueBus(RedisBus):
                     inbox.ack()
         super().forget(agents)
 
-    def traffic(self) -> Sequence[Traffic]:
+    def traffic(self) -> Sequence[QueueStats]:
         """Return nothing, because a Queue can't count its messages."""
         return []
 
     def _create_queue[T](
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
-    ) -> Inlet[T]:
+    ) -> QueueSubscription[T]:
         queue = EncodedQueue(partial(self._connect, name), encode, decode, stale_after=self._session_timeout / 2)
         return self._clients.enter_context(closing(queue))
 

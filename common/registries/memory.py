@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 
 from common.clock import Clock, SystemClock
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.errors import Unavailable
 from common.registries.base.campaign import Candidacy, Leadership
 from common.registries.base.expiry import clock_margin
@@ -131,7 +131,7 @@ class _View:
             with broker.lock:
                 broker.listeners.append(on_change)
 
-    def read_members(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, MemberInfo]:
         with self._lock_broker() as now:
             members = self._broker.groups.get(self._group, {})
             return {name: decode(member.text) for name, member in members.items() if member.until > now}

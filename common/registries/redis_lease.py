@@ -10,7 +10,7 @@ from typing import Any
 from redis import Redis
 
 from common.clock import Clock
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.status import Answer
 from common.redis_client.connect import ReplicatedClient
 from common.redis_client.subscription import Subscription
@@ -106,10 +106,10 @@ class _View:
         self._scripts = scripts
         self._keys = keys
         self._subscriber = subscriber
-        self._decoded: dict[str, Info] = {}
+        self._decoded: dict[str, MemberInfo] = {}
         """Cached by text, because the info of most members does not change."""
 
-    def read_members(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, MemberInfo]:
         flat = [str(part) for part in self._scripts.call("members", "", self._keys, [])]
         texts = dict(zip(flat[::2], flat[1::2], strict=True))
         self._decoded = {text: self._decoded.get(text) or decode(text) for text in texts.values()}

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from common.clock import Clock
-from common.contracts import Info, Registry
+from common.contracts import MemberInfo, Registry
 from common.domain.errors import Unanswered, Unavailable
 from common.rpc.connections import ConnectionPool, ProviderConnection, TryAnotherProvider, is_store_error
 from common.rpc.providers import provider_addresses, provider_group
@@ -46,7 +46,7 @@ class Providers:
     def close(self) -> None:
         self._watch.close()
 
-    def _update_addresses(self, members: Mapping[str, Info]) -> None:
+    def _update_addresses(self, members: Mapping[str, MemberInfo]) -> None:
         addresses = provider_addresses(members)
         if addresses:
             if set(addresses) != set(self._addresses):

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from common.contracts import Info, Registry
+from common.contracts import MemberInfo, Registry
 
 GROUP = "links"
 """Its members are named like "scheduler:scheduler-1"."""
@@ -12,7 +12,7 @@ class LinkReports:
     """The reports of the processes of one role, as they are now. Raises Unavailable."""
 
     def __init__(self, registry: Registry, role: str) -> None:
-        self._by_name: dict[str, Info] = {}
+        self._by_name: dict[str, MemberInfo] = {}
         for member, report in sorted(registry.members(GROUP).items()):
             member_role, _, name = member.partition(":")
             if member_role == role:

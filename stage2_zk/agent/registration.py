@@ -8,7 +8,7 @@ from collections.abc import Callable
 from functools import partial
 
 from common.clock import Clock
-from common.contracts import Info, Registration, Registry, Report
+from common.contracts import MemberInfo, Registration, Registry, Report
 from common.features.queries.reader import TaskReader
 from common.process.events import forward
 from common.process.service import SLEEP_UNTIL_WOKEN, Service
@@ -38,7 +38,7 @@ class AgentRegistration(Service):
         registry: Registry,
         agent: str,
         *,
-        info: Info,
+        info: MemberInfo,
         stop: threading.Event,
         release_unstarted: Callable[[], None],
         listening: threading.Event | None = None,

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from typing import NamedTuple
 
 from common.clock import Clock
-from common.contracts import Candidate, Closing, Info, Registry
+from common.contracts import Candidate, Closeable, MemberInfo, Registry
 from common.domain.messages import ONLY_SUBTASKS
 from common.features.queries.overview import AGENT_LABEL
 from common.features.stage5.teams.projects import Ownership
@@ -37,7 +37,7 @@ TaskReader.leases).
 class _AgentRecord(NamedTuple):
     """What the registry and the store have about an agent."""
 
-    info: Info
+    info: MemberInfo
     lease: Mapping[str, str]
     ownership: Ownership | None
 
@@ -70,9 +70,9 @@ class LiveAgents(Service):
         self._clock = clock
         self._unneeded_fields = unneeded_fields
         self.wakeup: threading.Event = threading.Event()
-        self._registrations: Mapping[str, Info] = {}
+        self._registrations: Mapping[str, MemberInfo] = {}
         self._agents: Sequence[Candidate] = []
-        self._watch: Closing | None = None
+        self._watch: Closeable | None = None
         self._next_registry_poll_at = 0.0
         self._logged_as_invalid: set[str] = set()
         self._cache: dict[str, tuple[_AgentRecord, Candidate | None]] = {}
@@ -95,7 +95,7 @@ class LiveAgents(Service):
         if self._watch:
             self._watch.close()
 
-    def _on_members_changed(self, members: Mapping[str, Info]) -> None:
+    def _on_members_changed(self, members: Mapping[str, MemberInfo]) -> None:
         """Store the registry's new list of agents, and wake this service to read their leases."""
         self._registrations = members
         self.wakeup.set()
@@ -149,7 +149,7 @@ class LiveAgents(Service):
         user_names = lease.get("users", "").split(",")  # the Unix users as which it may run tasks
         agent.users = frozenset(name for name in user_names if name)
 
-    def _parse_registration(self, name: str, info: Info) -> Candidate | None:
+    def _parse_registration(self, name: str, info: MemberInfo) -> Candidate | None:
         """Return the agent that this registration describes.
 
         Returns None if the registration is invalid, and logs that once per agent.
@@ -165,7 +165,7 @@ class LiveAgents(Service):
         return agent
 
 
-def _candidate_from_registration(name: str, info: Info) -> Candidate:
+def _candidate_from_registration(name: str, info: MemberInfo) -> Candidate:
     """Create a Candidate from an agent's registration. Raises KeyError, TypeError or ValueError if that is invalid."""
     weight = float(info.get("weight", 1))
     slots = int(info["slots"])

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
-from common.contracts import Closing, Registry
+from common.contracts import Closeable, Registry
 from common.domain.term import Term
 from common.process.service import SLEEP_UNTIL_WOKEN, Service, ServiceHealth, ServiceHost
 
@@ -49,7 +49,7 @@ class Scheduler(Service):
         self._clock = clock
         self._health = health
         self._may_lead = may_lead
-        self._campaign: Closing | None = None
+        self._campaign: Closeable | None = None
         self._one_term_at_a_time = threading.Lock()
 
     def step(self) -> float:

@@ -14,14 +14,14 @@ from contextlib import nullcontext
 from itertools import chain
 
 from common.clock import SystemClock
-from common.contracts import Inlet, Queue, Report
+from common.contracts import Queue, QueueSubscription, Report
 from common.domain.attempt import Attempt, FinishedAttempt, LogChunk
 from common.domain.messages import (
     Cancel,
+    ControlMessage,
     Dispatch,
     Drain,
     LogUpdate,
-    Order,
     ReturnedAttempt,
     StartedAttempt,
     StatusUpdate,
@@ -58,7 +58,11 @@ class ControlMessageListener(Service):
     name = "listener"
 
     def __init__(
-        self, inbox: Inlet[Order], assigned: AssignedAttempts, running_attempts: RunningAttempts, report: Report
+        self,
+        inbox: QueueSubscription[ControlMessage],
+        assigned: AssignedAttempts,
+        running_attempts: RunningAttempts,
+        report: Report,
     ) -> None:
         self._inbox = inbox
         self._assigned = assigned
@@ -95,7 +99,7 @@ class ControlMessageListener(Service):
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
 
-    def _handle(self, message: Order) -> None:
+    def _handle(self, message: ControlMessage) -> None:
         """Queue dispatched attempts, stop cancelled ones, or release the waiting ones for a drain."""
         match message:
             case Dispatch():

@@ -7,7 +7,7 @@ updates with its results. Each heartbeat has the number of the last one, in the 
 from collections.abc import Mapping
 
 from common.clock import Clock
-from common.contracts import Beats, Bus, Candidate
+from common.contracts import Bus, Candidate, HeartbeatSubscription
 from common.domain.messages import Heartbeat, agent_loads
 from common.domain.task import Task
 from common.features.queries.reader import TaskReader
@@ -37,7 +37,7 @@ class HeartbeatReader(Service):
         self._bus = bus
         self._store = store
         self._clock = clock
-        self._subscription: Beats | None = None
+        self._subscription: HeartbeatSubscription | None = None
         # No agent's id begins with "~", so a test heartbeat is never mistaken for that of an agent.
         self._test_sender = f"~{leader}"
         # Every heartbeat needs a boot id. Any text that differs after a restart will do.

@@ -1,6 +1,6 @@
 """The services of a leading scheduler that sends its control messages over the message bus."""
 
-from common.contracts import Orders
+from common.contracts import ControlMessageSender
 from common.domain.term import Term
 from common.process.service import Service
 from stage2_zk.scheduler.leader import Leader
@@ -19,7 +19,7 @@ _NO_IDLE_SLOWDOWN = 0
 
 
 def bus_services(
-    leader: Leader, sender: Orders, term: Term, live: LiveAgents, heartbeats: HeartbeatReader
+    leader: Leader, sender: ControlMessageSender, term: Term, live: LiveAgents, heartbeats: HeartbeatReader
 ) -> list[Service]:
     """Return the background services that a scheduler runs while it leads and reaches its agents over a message bus.
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from common.contracts import Closing, Info, Queue
+from common.contracts import Closeable, MemberInfo, Queue
 from common.process.logs import secret_masker
 from common.process.service import PAUSE_AFTER_ERROR, Service
 from common.startup.link_reports import GROUP, LinkReports
@@ -63,8 +63,8 @@ class LinkReporter(Service):
         self._role = role
         self._checks = checks
         self._member = f"{role}:{resources.member}"
-        self._reported: Info = {}
-        self._registration: Closing | None = None
+        self._reported: MemberInfo = {}
+        self._registration: Closeable | None = None
         self.has_healthy_peer = False
         """Whether this process has a failing check, and another one of its role has none."""
 

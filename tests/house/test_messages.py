@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from common.domain.messages import Heartbeat, LogUpdate, StatusUpdate, decode_order
+from common.domain.messages import Heartbeat, LogUpdate, StatusUpdate, decode_control_message
 from stage2_zk.scheduler.live_agents import _candidate_from_registration
 from tests.support.doc_pages import ROOT
 
@@ -16,7 +16,12 @@ EXAMPLES = dict(
         r"<!-- example: (\w+) -->\n```json\n(.*?)```", (ROOT / "docs/reference/messages.md").read_text(), re.DOTALL
     )
 )
-READ_BY = {"order": decode_order, "report": StatusUpdate.decode, "log": LogUpdate.decode, "heartbeat": Heartbeat.decode}
+READ_BY = {
+    "order": decode_control_message,
+    "report": StatusUpdate.decode,
+    "log": LogUpdate.decode,
+    "heartbeat": Heartbeat.decode,
+}
 
 
 @pytest.mark.parametrize("name", READ_BY)

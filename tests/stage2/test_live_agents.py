@@ -4,7 +4,7 @@ import logging
 
 import pytest
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.errors import Unavailable
 from stage2_zk.scheduler.live_agents import REGISTRY_POLL_INTERVAL
 from tests.stage2.conftest import LeaderHarness
@@ -39,7 +39,7 @@ def test_invalid_data_in_the_registry_hides_no_agents_and_is_logged_once(
     harness: LeaderHarness, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.WARNING)
-    garbage: dict[str, Info] = {
+    garbage: dict[str, MemberInfo] = {
         "empty": {},
         "odd": {"boot": "b", "slots": "many"},
         "worse": {"boot": "b", "slots": 1, "labels": 5},

@@ -4,7 +4,7 @@ import threading
 from collections.abc import Callable, Mapping
 from itertools import count
 
-from common.contracts import Info, Registration
+from common.contracts import MemberInfo, Registration
 from common.domain.term import Term
 
 
@@ -34,7 +34,7 @@ class FakeCandidacy:
 
 
 class FakeWatch:
-    def __init__(self, registry: FakeRegistry, changed: Callable[[Mapping[str, Info]], None]) -> None:
+    def __init__(self, registry: FakeRegistry, changed: Callable[[Mapping[str, MemberInfo]], None]) -> None:
         self.registry, self.changed = registry, changed
         registry.watches.append(self)
         changed(dict(registry.present))
@@ -45,13 +45,13 @@ class FakeWatch:
 
 class FakeRegistry:
     def __init__(self, first_epoch: int = 1) -> None:
-        self.present: dict[str, Info] = {}
+        self.present: dict[str, MemberInfo] = {}
         self.watches: list[FakeWatch] = []
         self.leadership = threading.Lock()
         self.epochs = count(first_epoch)
         self.term: Term | None = None
 
-    def put(self, member: str, info: Info | None, *, tell: bool = True) -> None:
+    def put(self, member: str, info: MemberInfo | None, *, tell: bool = True) -> None:
         """Add or remove a member."""
         if info is None:
             self.present.pop(member, None)
@@ -60,10 +60,10 @@ class FakeRegistry:
         for watch in list(self.watches) if tell else []:
             watch.changed(dict(self.present))
 
-    def members(self, group: str) -> Mapping[str, Info]:
+    def members(self, group: str) -> Mapping[str, MemberInfo]:
         return dict(self.present)
 
-    def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> FakeWatch:
+    def watch(self, group: str, changed: Callable[[Mapping[str, MemberInfo]], None]) -> FakeWatch:
         return FakeWatch(self, changed)
 
     def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> FakeCandidacy:
@@ -72,7 +72,7 @@ class FakeRegistry:
     def leader(self, office: str) -> tuple[str, int] | None:
         return None
 
-    def register(self, group: str, member: str, info: Info) -> Registration:
+    def register(self, group: str, member: str, info: MemberInfo) -> Registration:
         raise NotImplementedError
 
     def close(self) -> None: ...

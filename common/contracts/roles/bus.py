@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING, Protocol
 from common.contracts.queue import Queue, T
 
 if TYPE_CHECKING:
-    from common.domain.messages import Heartbeat, LogUpdate, Order, StatusUpdate
+    from common.domain.messages import ControlMessage, Heartbeat, LogUpdate, StatusUpdate
 
 
 class Dispatches(Protocol):
-    """Sends the leader's control messages (`Order`) to agents. Thread-safe.
+    """Sends the leader's control messages to agents. Thread-safe.
 
     Lost or repeated messages do no harm: the start gate decides what runs.
     """
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         """Send messages, and wait until they are stored. Raises Unavailable, or Unanswered if some may be stored."""
         ...
 
 
-class Orders(Dispatches, Protocol):
+class ControlMessageSender(Dispatches, Protocol):
     """Sends control messages over a bus, on which an agent's queue may have to be looked up first."""
 
     def warm(self, agents: Sequence[str]) -> None:
@@ -33,7 +33,7 @@ class Orders(Dispatches, Protocol):
         ...
 
 
-class Beats(Protocol):
+class HeartbeatSubscription(Protocol):
     """Reads the heartbeats of all agents and keeps the newest of each."""
 
     def look(self, timeout: float) -> Mapping[str, tuple[Heartbeat, float]]:
@@ -43,7 +43,7 @@ class Beats(Protocol):
     def close(self) -> None: ...
 
 
-class Inlet(Queue[T], Protocol[T]):
+class QueueSubscription(Queue[T], Protocol[T]):
     """A queue that delivers only messages sent after it was opened."""
 
     def open(self) -> None:
@@ -52,7 +52,7 @@ class Inlet(Queue[T], Protocol[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Traffic:
+class QueueStats:
     """A destination on the bus: how many messages wait in it, and how many were sent to it so far."""
 
     name: str
@@ -64,11 +64,11 @@ class Traffic:
 class Bus(Protocol):
     """Connects the roles with queues. Use each returned object in one thread, unless it says otherwise."""
 
-    def orders(self) -> Orders:
+    def orders(self) -> ControlMessageSender:
         """Return the sender of control messages, for the leading scheduler."""
         ...
 
-    def inbox(self, agent: str) -> Inlet[Order]:
+    def inbox(self, agent: str) -> QueueSubscription[ControlMessage]:
         """Return an agent's queue of control messages. It delivers only those sent after it was opened."""
         ...
 
@@ -84,7 +84,7 @@ class Bus(Protocol):
         """Publish one heartbeat. Raises Unavailable; safe to use from many threads."""
         ...
 
-    def beats(self) -> Beats:
+    def beats(self) -> HeartbeatSubscription:
         """Return a reader of all agents' heartbeats."""
         ...
 
@@ -96,7 +96,7 @@ class Bus(Protocol):
         """Delete the queues of agents that will not come back. Raises Unavailable."""
         ...
 
-    def traffic(self) -> Sequence[Traffic]:
+    def traffic(self) -> Sequence[QueueStats]:
         """Return the number of messages to task-managers, and of dead letters. Read-only. Raises Unavailable."""
         ...
 

@@ -9,16 +9,16 @@ from typing import Any
 from zlib import crc32
 
 from common.clock import Clock
-from common.contracts import Beats, Inlet, Orders, Queue, Traffic
+from common.contracts import ControlMessageSender, HeartbeatSubscription, Queue, QueueStats, QueueSubscription
 from common.domain.errors import BadMessage
 from common.domain.messages import (
     MARKER,
     SCHEMA,
+    ControlMessage,
     Heartbeat,
     LogUpdate,
-    Order,
     StatusUpdate,
-    decode_order,
+    decode_control_message,
     join_heartbeat,
 )
 from common.queues.kafka.client.connections import KafkaConnections, Topic
@@ -60,7 +60,7 @@ class KafkaBus:
         self._dead_letter_lock = threading.Lock()
         self._counted_topics: list[str] | None = None
 
-    def orders(self) -> Orders:
+    def orders(self) -> ControlMessageSender:
         """Return a sender of control messages to agents."""
         return KafkaControlSender(self._connections, self._inbox_topic)
 
@@ -70,9 +70,9 @@ class KafkaBus:
             self._connections, self._inbox_topic, lambda order: headers_of(order.agent, order.tasks), clock
         )
 
-    def inbox(self, agent: str) -> Inlet[Order]:
+    def inbox(self, agent: str) -> QueueSubscription[ControlMessage]:
         """Return the agent's queue of control messages."""
-        codec = Codec(Order.encode, decode_order)
+        codec = Codec(ControlMessage.encode, decode_control_message)
         return self._close_later(KafkaQueue(self._connections, self._inbox_topic(agent), group="", codec=codec))
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
@@ -93,7 +93,7 @@ class KafkaBus:
         headers = headers_of(beat.agent, attempts=())
         self._connections.send([(self._heartbeat_topic.name, key, part.encode(), headers) for part in beat.split()])
 
-    def beats(self) -> Beats:
+    def beats(self) -> HeartbeatSubscription:
         """Return a reader of all agents' heartbeats."""
         codec = Codec(_encode_heartbeat, _decode_heartbeat)
         queue = KafkaQueue(self._connections, self._heartbeat_topic, group="", codec=codec)
@@ -120,7 +120,7 @@ class KafkaBus:
             [topic.fallback_name if topic.fallback_name in existing else topic.name for topic in inboxes]
         )
 
-    def traffic(self, *, agents: Iterable[str] | None = None) -> Sequence[Traffic]:
+    def traffic(self, *, agents: Iterable[str] | None = None) -> Sequence[QueueStats]:
         """Return how many messages were sent to each topic, and how many wait in it.
 
         With `agents`, it asks only for the shared topics, those of these agents, and those that it has found before.
@@ -214,7 +214,7 @@ class KafkaControlSender:
         self._connections = connections
         self._topic_of = topic
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         """Send each control message to its agent's topic, in several parts if it is large."""
         # Agents create their topic before they register. A deleted topic is created again for the agent's next boot.
         self._connections.ensure_topics([self._topic_of(order.agent) for order in orders])
@@ -235,7 +235,7 @@ class KafkaControlSender:
 class KafkaHeartbeats:
     """Keeps the newest heartbeat of each agent. Its age counts from its arrival."""
 
-    def __init__(self, queue: Inlet[Heartbeat | None]) -> None:
+    def __init__(self, queue: QueueSubscription[Heartbeat | None]) -> None:
         self._queue = queue
         self._latest: dict[str, tuple[Heartbeat, float]] = {}
         self._parts: dict[str, list[Heartbeat]] = {}

@@ -11,7 +11,7 @@ from kafka.future import Future
 
 from common.clock import Clock
 from common.domain.errors import BadMessage, Unavailable, Unready
-from common.domain.messages import Cancel, Order
+from common.domain.messages import Cancel, ControlMessage
 from common.process.service import Service
 from common.queues.kafka.client.connections import KafkaConnections, Topic
 from common.queues.kafka.client.errors import translate_error
@@ -31,7 +31,7 @@ METADATA_CHECK_INTERVAL = 0.02
 
 @dataclass(slots=True)
 class _Message:
-    order: Order
+    order: ControlMessage
     published_at: float
     confirmation: Future | None = None
     """None until the producer has the message."""
@@ -53,7 +53,7 @@ class KafkaOutbox(Service):
         self,
         connections: KafkaConnections,
         topic: Callable[[str], Topic],
-        headers: Callable[[Order], list[tuple[str, bytes]]],
+        headers: Callable[[ControlMessage], list[tuple[str, bytes]]],
         clock: Clock,
     ) -> None:
         self._connections = connections
@@ -70,7 +70,7 @@ class KafkaOutbox(Service):
         """The unconfirmed messages by their bodies, so that a message which the scans repeat is kept only once."""
         self._last_error = ""
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         """Begin to send these control messages."""
         parts = {part.encode().encode(): part for order in orders for part in order.parts()}
         with self._lock:

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.admin import OffsetSpec
 
-from common.contracts import Traffic
+from common.contracts import QueueStats
 from common.queues.kafka.client.connections import KafkaConnections
 
 
@@ -15,7 +15,7 @@ def traffic(
     readers: Mapping[str, str],
     *,
     among: Sequence[str] | None = None,
-) -> list[Traffic]:
+) -> list[QueueStats]:
     """Return how many messages were sent to these topics, and how many wait for their readers.
 
     A name also includes topics that continue it after a dot. `readers` has the consumer group of each topic with one;
@@ -49,7 +49,8 @@ def traffic(
     names = sorted({partition.topic for partition in partitions})
     own = {name: [partition for partition in partitions if partition.topic == name] for name in names}
     return [
-        Traffic(name, sum(map(waiting, own[name])), sum(ends[partition] for partition in own[name])) for name in names
+        QueueStats(name, sum(map(waiting, own[name])), sum(ends[partition] for partition in own[name]))
+        for name in names
     ]
 
 

@@ -9,10 +9,10 @@ from typing import TypeVar
 
 from redis import Redis
 
-from common.contracts import Beats, Inlet, Message, Orders, Queue, Traffic
+from common.contracts import ControlMessageSender, HeartbeatSubscription, Message, Queue, QueueStats, QueueSubscription
 from common.domain.errors import BadMessage
 from common.domain.ids import IdGenerator
-from common.domain.messages import MARKER, Heartbeat, LogUpdate, Order, StatusUpdate, decode_order
+from common.domain.messages import MARKER, ControlMessage, Heartbeat, LogUpdate, StatusUpdate, decode_control_message
 from common.process.service import interrupt_of
 from common.queues.redis.list import RedisDispatches, RedisListQueue
 from common.redis_client.connect import redis_errors
@@ -41,12 +41,12 @@ class RedisBus:
         self._clients = ExitStack()
         self._redis = self._connect_redis()
 
-    def orders(self) -> Orders:
+    def orders(self) -> ControlMessageSender:
         """Return a sender of control messages to agents."""
         return RedisControlSender(self._redis, self._keys)
 
-    def inbox(self, agent: str) -> Inlet[Order]:
-        return self._create_queue(self._keys.agent_queue(agent), agent, Order.encode, decode_order)
+    def inbox(self, agent: str) -> QueueSubscription[ControlMessage]:
+        return self._create_queue(self._keys.agent_queue(agent), agent, ControlMessage.encode, decode_control_message)
 
     def status(self, manager: str = "") -> Queue[StatusUpdate]:
         return self._create_manager_queue(self._keys.status_queue, manager, StatusUpdate.encode, StatusUpdate.decode)
@@ -59,7 +59,7 @@ class RedisBus:
         with redis_errors():
             self._redis.hset(self._keys.heartbeats, beat.agent, beat.encode())
 
-    def beats(self) -> Beats:
+    def beats(self) -> HeartbeatSubscription:
         """Return a reader of all agents' heartbeats."""
         return RedisHeartbeats(self._redis, self._keys)
 
@@ -77,7 +77,7 @@ class RedisBus:
                 pipe.delete(queue, self._keys.moving(queue, agent), self._keys.in_flight_messages(queue, agent))
             pipe.execute()
 
-    def traffic(self) -> Sequence[Traffic]:
+    def traffic(self) -> Sequence[QueueStats]:
         queues = (self._keys.status_queue, self._keys.logs_queue)
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for queue in queues:
@@ -89,9 +89,9 @@ class RedisBus:
         traffic = []
         for queue in queues:
             waiting, moving, in_flight, dead = islice(counts, 4)
-            traffic.append(Traffic(queue, waiting + moving + in_flight))
+            traffic.append(QueueStats(queue, waiting + moving + in_flight))
             if dead:
-                traffic.append(Traffic(self._keys.dead_letters(queue), dead))
+                traffic.append(QueueStats(self._keys.dead_letters(queue), dead))
         return traffic
 
     def close(self) -> None:
@@ -110,7 +110,7 @@ class RedisBus:
 
     def _create_queue[T](
         self, name: str, consumer: str, encode: Callable[[T], str | bytes], decode: Callable[[bytes], T]
-    ) -> Inlet[T]:
+    ) -> QueueSubscription[T]:
         client = self._connect_redis(blocking=True)
         return RedisListQueue(client, self._keys, name, consumer, ids=self._ids, encode=encode, decode=decode)
 

@@ -24,7 +24,7 @@ from common.store.keys import Keys
 from common.store.scripts import Scripts
 
 if TYPE_CHECKING:
-    from common.domain.messages import Order
+    from common.domain.messages import ControlMessage
 
 log = logging.getLogger("dts.queue")
 
@@ -272,7 +272,7 @@ class RedisDispatches:
         self._redis = redis
         self._keys = keys
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         """Push each control message to its agent's list."""
         with redis_errors(), self._redis.pipeline(transaction=False) as pipe:
             for order in orders:

@@ -2,7 +2,7 @@
 
 import json
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.errors import BadSetting
 from common.text.formatting import json_object
 
@@ -10,7 +10,7 @@ MAX_INFO_BYTES = 65_536
 """The largest info in bytes. It is limited because every watcher reads that of all members."""
 
 
-def encode(member: str, info: Info) -> bytes:
+def encode(member: str, info: MemberInfo) -> bytes:
     """Encode `info` as JSON. Raises BadSetting if that fails or the result is too long."""
     try:
         text = json.dumps(dict(info), ensure_ascii=False, allow_nan=False).encode()
@@ -23,6 +23,6 @@ def encode(member: str, info: Info) -> bytes:
     return text
 
 
-def decode(text: bytes | str) -> Info:
+def decode(text: bytes | str) -> MemberInfo:
     """Decode the info in `text`. Returns an empty one if it is invalid."""
     return json_object(text)

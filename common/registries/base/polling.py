@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from weakref import WeakSet
 
 from common.clock import Clock
-from common.contracts import Closing, Info, Registration
+from common.contracts import Closeable, MemberInfo, Registration
 from common.domain.term import Term
 from common.registries.base import info as infos
 from common.registries.base.campaign import CAMPAIGN_INTERVAL, Campaign, Candidacy
@@ -40,7 +40,7 @@ class PollingRegistry(ABC):
         self._lock = threading.Lock()
         self._workers: WeakSet[_Worker] = WeakSet()
 
-    def register(self, group: str, member: str, info: Info) -> Registration:
+    def register(self, group: str, member: str, info: MemberInfo) -> Registration:
         """Add a member to a group, and start the thread that renews its entry."""
         boot_id = str(info.get("boot", ""))
         entry = self._create_entry(group, member, boot_id, infos.encode(member, info))
@@ -49,21 +49,21 @@ class PollingRegistry(ABC):
         registration.loop.start()
         return registration
 
-    def members(self, group: str) -> Mapping[str, Info]:
+    def members(self, group: str) -> Mapping[str, MemberInfo]:
         view = self._create_view(group, None)
         try:
             return view.read_members()
         finally:
             view.close()
 
-    def watch(self, group: str, changed: Callable[[Mapping[str, Info]], None]) -> Closing:
+    def watch(self, group: str, changed: Callable[[Mapping[str, MemberInfo]], None]) -> Closeable:
         """Start a thread that polls a group, and calls `changed` with its members at first and after each change."""
         watch = PollingWatch(group, changed, self._clock, self.poll_interval)
         self._add_worker(watch)
         watch.start(self._create_view(group, watch.loop.wake))
         return watch
 
-    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
+    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closeable:
         """Start a thread that takes part in the election named `office`, and calls `lead` after each win."""
 
         def wake() -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Protocol
 
 from common.clock import Clock
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.registries.base.periodic import PeriodicThread
 
 POLL_INTERVAL = 1.0
@@ -14,7 +14,7 @@ POLL_INTERVAL = 1.0
 class GroupView(Protocol):
     """The members of a group on a server. Called by one thread."""
 
-    def read_members(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, MemberInfo]:
         """Return the current members. Raises Unavailable."""
         ...
 
@@ -27,13 +27,13 @@ class PollingWatch:
     def __init__(
         self,
         group: str,
-        changed: Callable[[Mapping[str, Info]], None],
+        changed: Callable[[Mapping[str, MemberInfo]], None],
         clock: Clock,
         poll_interval: float = POLL_INTERVAL,
     ) -> None:
         self._on_change = changed
         self._poll_interval = poll_interval
-        self._last_members: Mapping[str, Info] | None = None
+        self._last_members: Mapping[str, MemberInfo] | None = None
         self.loop = PeriodicThread(f"watch of {group}", self._step, self._close_view, clock)
 
     def start(self, view: GroupView) -> None:

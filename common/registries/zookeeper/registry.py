@@ -17,7 +17,7 @@ from typing import Any
 from kazoo.exceptions import NodeExistsError, NoNodeError
 
 from common.clock import Clock
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.registries.base.campaign import Candidacy
 from common.registries.base.expiry import clock_margin
 from common.registries.base.info import decode
@@ -63,7 +63,7 @@ class ZooKeeperRegistry(PollingRegistry):
         """Make the epochs of all later terms larger than `above`. Raises Unavailable."""
         raise_epochs(self._link, office, above)
 
-    def members(self, group: str) -> Mapping[str, Info]:
+    def members(self, group: str) -> Mapping[str, MemberInfo]:
         self._link.session(timeout=REQUEST_TIMEOUT)
         return super().members(group)
 
@@ -154,12 +154,12 @@ class _View:
         self._clock = clock
         self._on_change = on_change
         self._children_watch = (lambda _event: on_change()) if on_change else None
-        self._cached: dict[str, Info] = {}
+        self._cached: dict[str, MemberInfo] = {}
         self._changed_paths: deque[str | None] = deque()
         """Paths of nodes that may have changed; None means all. kazoo's thread appends to it."""
         self._all_read_at = 0.0
 
-    def read_members(self) -> Mapping[str, Info]:
+    def read_members(self) -> Mapping[str, MemberInfo]:
         # A watch may begin before the first connection.
         self._client.session()
         names = self._client.children(self._path, self._children_watch)
@@ -181,7 +181,7 @@ class _View:
         if self._on_change:
             self._on_change()
 
-    def _unchanged_members(self) -> dict[str, Info]:
+    def _unchanged_members(self) -> dict[str, MemberInfo]:
         """Return the members that need not be read again. Later changes trigger the new watch."""
         changed = [self._changed_paths.popleft() for _ in range(len(self._changed_paths))]
         now = self._clock.monotonic()

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from common.domain.errors import BadMessage
-from common.domain.messages import Heartbeat, StatusUpdate, decode_order
+from common.domain.messages import Heartbeat, StatusUpdate, decode_control_message
 from dts_tools.course.expectations import Cause
 from dts_tools.course.spelling import misspelt_field
 
@@ -49,7 +49,9 @@ _UPDATE = _fields(
     result=_fields("status reason exit_code error output output_bytes"),
 )
 _HEARTBEAT = "schema agent boot number told running free cpu own memory idle draining"
-ORDER = MessageFormat("task-dispatch-topic.<id>", decode_order, _fields("schema kind agent boot", tasks=_ATTEMPTS))
+ORDER = MessageFormat(
+    "task-dispatch-topic.<id>", decode_control_message, _fields("schema kind agent boot", tasks=_ATTEMPTS)
+)
 REPORT = MessageFormat(
     "task-status-update-topic", StatusUpdate.decode, _fields("schema agent boot number", updates=[_UPDATE])
 )

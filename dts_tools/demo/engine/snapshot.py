@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from common.contracts import Traffic
+from common.contracts import QueueStats
 from common.domain.messages import Heartbeat
 from dts_tools.demo.engine.metrics import MetricSample
 from dts_tools.demo.engine.names import ScenarioNames
@@ -193,7 +193,7 @@ class SystemSnapshot:
     members: Sequence[MemberSnapshot] = ()
     find_processes: Callable[[], Sequence[TaskProcess]] = tuple
     read_said: Callable[[], Mapping[str, Sequence[str]]] = dict
-    read_traffic: Callable[[], Sequence[Traffic]] = tuple
+    read_traffic: Callable[[], Sequence[QueueStats]] = tuple
     beats: Mapping[str, Heartbeat] = field(default_factory=dict)
     """The newest heartbeats by agent id."""
     refused: Mapping[str, int] = field(default_factory=dict)
@@ -218,7 +218,7 @@ class SystemSnapshot:
         return self.find_processes()
 
     @property
-    def traffic(self) -> Sequence[Traffic]:
+    def traffic(self) -> Sequence[QueueStats]:
         """The messages on the bus, if the stage has one. They are counted when somebody first asks."""
         return self.read_traffic()
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from common.contracts import Traffic
+from common.contracts import QueueStats
 from common.domain.errors import Unavailable
 from common.redis_client.connect import redis_errors
 from common.store.keys import Keys
@@ -97,6 +97,6 @@ def _in_redis(world: World, tap: BusTap, keys: Keys, agents: Sequence[str]) -> l
     ]
 
 
-def _find(traffic: Sequence[Traffic], name: str) -> Traffic:
+def _find(traffic: Sequence[QueueStats], name: str) -> QueueStats:
     """Return a topic's counts; zeros if it was not created yet. Its full name may begin with a namespace."""
-    return next((destination for destination in traffic if destination.name.endswith(name)), Traffic(name, 0))
+    return next((destination for destination in traffic if destination.name.endswith(name)), QueueStats(name, 0))

@@ -3,7 +3,15 @@
 from collections.abc import Sequence
 
 from common.domain.attempt import FinishedAttempt
-from common.domain.messages import MARKER, Heartbeat, LogUpdate, StartedAttempt, StatusUpdate, Update, decode_order
+from common.domain.messages import (
+    MARKER,
+    Heartbeat,
+    LogUpdate,
+    StartedAttempt,
+    StatusUpdate,
+    Update,
+    decode_control_message,
+)
 from common.domain.status import Status
 from common.queues.kafka.bus import DISPATCH_TOPIC, HEARTBEAT_TOPIC, LOG_TOPIC, STATUS_TOPIC
 
@@ -53,7 +61,7 @@ def _heartbeat(raw: bytes) -> str:
 
 
 def _order(raw: bytes) -> str:
-    order = decode_order(raw)
+    order = decode_control_message(raw)
     attempts = [f"{task_id}#{attempt}" for task_id, attempt in order.tasks]
     return f"{order.kind} {_first_two(attempts)}".rstrip()
 

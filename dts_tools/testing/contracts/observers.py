@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from common.contracts import Info, Registry
+from common.contracts import MemberInfo, Registry
 from common.domain.errors import Unavailable
 from common.domain.term import Term
 
@@ -13,7 +13,7 @@ GROUP = "live-agents"
 ELECTION = "scheduler"
 
 
-def agent(boot: str, **more: Any) -> Info:
+def agent(boot: str, **more: Any) -> MemberInfo:
     return {"boot": boot, **more}
 
 
@@ -36,7 +36,7 @@ class WatchRecorder:
     def __init__(self) -> None:
         self.told: list[dict[str, Any]] = []
 
-    def __call__(self, members: Mapping[str, Info]) -> None:
+    def __call__(self, members: Mapping[str, MemberInfo]) -> None:
         self.told.append({member: info.get("boot") for member, info in members.items()})
 
 

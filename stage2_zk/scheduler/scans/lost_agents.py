@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import islice
 
 from common.clock import Clock, SystemClock
-from common.contracts import Candidate, Info, Registry
+from common.contracts import Candidate, MemberInfo, Registry
 from common.domain.result import Reason
 from common.domain.status import Answer, Status
 from common.domain.task import Task
@@ -211,5 +211,5 @@ class LostAgentScan(Service):
         return {task.task_id for task, outcome in zip(tasks, outcomes, strict=True) if outcome != still_running}
 
 
-def _registered_boot_id(registered: Mapping[str, Info], agent: str) -> str:
+def _registered_boot_id(registered: Mapping[str, MemberInfo], agent: str) -> str:
     return str(registered.get(agent, {}).get("boot", ""))

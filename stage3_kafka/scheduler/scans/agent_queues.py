@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from common.clock import Clock
-from common.contracts import Bus, Candidate, Orders
+from common.contracts import Bus, Candidate, ControlMessageSender
 from common.process.service import Service
 from common.store.tasks import TaskStore
 from common.text.timestamps import to_seconds_or_none
@@ -22,7 +22,7 @@ class QueueWarmer(Service):
 
     name = "warm"
 
-    def __init__(self, sender: Orders, *, agents: Callable[[], Sequence[Candidate]]) -> None:
+    def __init__(self, sender: ControlMessageSender, *, agents: Callable[[], Sequence[Candidate]]) -> None:
         """Set up a service that prepares the message queues of new agents before their first task is sent.
 
         `sender` sends messages to those queues. `agents` returns the live agents.

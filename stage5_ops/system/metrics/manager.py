@@ -10,7 +10,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Metr
 from prometheus_client.registry import Collector
 
 from common.clock import Clock
-from common.contracts import Bus, Message, Queue, Traffic
+from common.contracts import Bus, Message, Queue, QueueStats
 from common.domain.errors import DtsError
 from common.process.service import SLEEP_UNTIL_WOKEN, Service, interrupt_of
 from common.rpc.server import Methods
@@ -47,7 +47,7 @@ class SystemCollector(Service):
         bus: Bus,
         clock: Clock,
         *,
-        traffic: Poller[Sequence[Traffic]] | None = None,
+        traffic: Poller[Sequence[QueueStats]] | None = None,
     ) -> None:
         """`traffic` reads the bus in the background, so that an outage of Kafka does not stop the store's metrics."""
         self._traffic = traffic
@@ -127,7 +127,7 @@ class SystemCollector(Service):
         if traffic is None:
             return
         pushed = self._store.keys.tasks_queue
-        letters = Traffic(self._store.keys.dead_letters(pushed), self._store.unread())
+        letters = QueueStats(self._store.keys.dead_letters(pushed), self._store.unread())
         seen = {destination.name: destination.waiting for destination in [*traffic, letters]}
         # Remove destinations that no longer exist, or their last value would stay forever.
         for name in self._known - seen.keys():
@@ -140,12 +140,12 @@ class SystemCollector(Service):
         return self._dead if name.endswith(DEAD) else self._waiting
 
 
-def traffic_poller(bus: Bus, store: TaskStore, clock: Clock) -> Poller[Sequence[Traffic]]:
+def traffic_poller(bus: Bus, store: TaskStore, clock: Clock) -> Poller[Sequence[QueueStats]]:
     """Return the service for the argument `traffic` of SystemCollector."""
     # Imported here, because loading the Kafka client takes time.
     from common.queues.kafka.bus import KafkaBus
 
-    def read() -> Sequence[Traffic]:
+    def read() -> Sequence[QueueStats]:
         # Other programs may have thousands of topics on the same Kafka.
         return bus.traffic(agents=store.seen_agents()) if isinstance(bus, KafkaBus) else bus.traffic()
 

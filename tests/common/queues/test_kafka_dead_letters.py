@@ -9,7 +9,7 @@ import pytest
 from kafka import OffsetAndMetadata, TopicPartition
 
 from common.domain.errors import BadMessage
-from common.domain.messages import Dispatch, Order
+from common.domain.messages import ControlMessage, Dispatch
 from common.queues.dead_letters import DeadLetter, KafkaDeadLetters
 from common.queues.kafka.bus import KafkaBus, agent_of, inbox_topic, status_topic
 from common.queues.kafka.client.connections import KafkaConnections, Topic
@@ -159,7 +159,7 @@ def test_an_agent_keeps_the_topic_of_an_earlier_version(system: System) -> None:
     old = Topic(f"{system.namespace}task-dispatch-topic.web_1", 1, 3600)
     system.link.ensure_topics([old])
     system.bus.orders().publish([order("web_1")])
-    with closing(KafkaQueue(system.link, old, "old-agent", Codec(Order.encode, Dispatch.decode))) as queue:
+    with closing(KafkaQueue(system.link, old, "old-agent", Codec(ControlMessage.encode, Dispatch.decode))) as queue:
         assert [message.body for message in queue.take(9, 30)] == [order("web_1")]
 
 

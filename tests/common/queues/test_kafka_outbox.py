@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 import pytest
 
 from common.domain.errors import Unavailable
-from common.domain.messages import Cancel, Dispatch, Drain, Order
+from common.domain.messages import Cancel, ControlMessage, Dispatch, Drain
 from common.queues.kafka.bus import KafkaBus
 from common.queues.kafka.client.connections import KafkaConnections
 from common.queues.kafka.outbox import UNREACHABLE_AFTER
@@ -51,7 +51,7 @@ def test_a_topic_that_kafka_refuses_holds_back_no_message_for_another_agent(kafk
         orders = [Dispatch("good", "b", [("a", 1)]), Cancel("good", "b", [("a", 1)]), Drain("good", "b", [])]
         outbox.publish([Drain(too_long, "b"), *orders])
         clock.ahead += UNREACHABLE_AFTER
-        received: list[Order] = []
+        received: list[ControlMessage] = []
 
         def delivered() -> bool:
             with suppress(Unavailable):

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 
 import pytest
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.term import Term
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.observers import ELECTION, GROUP, TermRecorder, WatchRecorder, boots
@@ -30,7 +30,7 @@ def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threa
         threading.Event(),
     )
 
-    def hangs(_members: Mapping[str, Info]) -> None:
+    def hangs(_members: Mapping[str, MemberInfo]) -> None:
         hanging.set()
         free.wait()
 
@@ -49,7 +49,7 @@ def test_a_hanging_watcher_blocks_no_others(backend: RegistryServer, free: threa
 def test_a_watcher_that_always_raises_still_gets_each_change(backend: RegistryServer) -> None:
     registry, seen = backend.handle(), WatchRecorder()
 
-    def raises(members: Mapping[str, Info]) -> None:
+    def raises(members: Mapping[str, MemberInfo]) -> None:
         seen(members)
         raise ValueError("a fault of the watcher")
 
@@ -65,7 +65,7 @@ def test_a_watcher_can_close_its_watch_and_a_leader_the_whole_registry(backend: 
     registry, other = backend.handle(LONG_SESSION), backend.handle(LONG_SESSION)
     made, told, closed = threading.Event(), threading.Event(), threading.Event()
 
-    def once(_members: Mapping[str, Info]) -> None:
+    def once(_members: Mapping[str, MemberInfo]) -> None:
         made.wait(30)
         watch.close()
         told.set()

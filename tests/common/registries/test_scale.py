@@ -8,7 +8,7 @@ import pytest
 from kazoo.client import KazooClient
 from redis import Redis
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.registries.zookeeper.registry import ZooKeeperRegistry
 from dts_tools.lab.until import until
 from dts_tools.testing.contracts.observers import GROUP, WatchRecorder, boots
@@ -20,11 +20,11 @@ pytestmark = pytest.mark.long
 MANY = 1000
 
 
-def info(number: int) -> Info:
+def info(number: int) -> MemberInfo:
     return {"boot": f"b{number}", "slots": 8, "host": "host-1", "pid": number, "labels": {"zone": "a"}}
 
 
-THOUSAND: Mapping[str, Info] = {f"agent-{number}": info(number) for number in range(MANY)}
+THOUSAND: Mapping[str, MemberInfo] = {f"agent-{number}": info(number) for number in range(MANY)}
 
 
 def fill_zookeeper(client: KazooClient, root: str) -> None:

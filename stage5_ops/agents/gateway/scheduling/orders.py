@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from common.contracts import Orders
-from common.domain.messages import Order
+from common.contracts import ControlMessageSender
+from common.domain.messages import ControlMessage
 from stage2_zk.scheduler.live_agents import Leases
 from stage5_ops.agents.gateway.scheduling.roster_store import Roster
 from stage5_ops.agents.gateway.scheduling.wakeup_store import Wakeups
@@ -13,12 +13,12 @@ from stage5_ops.base.store.leases import StoredLease
 class ControlSenderWithJoined:
     """A joined agent has no queue: its poll reads from the store what a control message would say. Thread-safe."""
 
-    def __init__(self, sender: Orders, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
+    def __init__(self, sender: ControlMessageSender, wakeups: Wakeups, roster: Roster, leases: Leases) -> None:
         self._sender, self._wakeups, self._roster, self._leases = sender, wakeups, roster, leases
         self._direct: dict[str, str] = {}
         """The newest boot of each agent that is known to be a direct one."""
 
-    def publish(self, orders: Sequence[Order]) -> None:
+    def publish(self, orders: Sequence[ControlMessage]) -> None:
         """Drops messages for a boot of unknown kind that has no lease. The scans repeat them if it comes back."""
         boots = self._roster.view.boots
         joined = {message.agent for message in orders if message.agent in boots}

@@ -3,13 +3,13 @@
 import threading
 from collections.abc import Callable, Iterable, Mapping
 
-from common.contracts import Closing, Info, Registration, Registry
+from common.contracts import Closeable, MemberInfo, Registration, Registry
 from common.domain.term import Term
 from stage2_zk.scheduler.live_agents import AGENT_GROUP, Leases
 from stage5_ops.agents.gateway.scheduling.roster_store import JoinedBoot, Roster, RosterView
 from stage5_ops.agents.presence.store import REVOKED, SILENT
 
-Changed = Callable[[Mapping[str, Info]], None]
+Changed = Callable[[Mapping[str, MemberInfo]], None]
 
 
 def why_unready(view: RosterView, one: JoinedBoot) -> str:
@@ -30,13 +30,13 @@ class RegistryWithJoined:
         self._registry, self._roster, self._leases = registry, roster, leases
         self._lock = threading.Lock()
         self._watches: list[_Watch] = []
-        self._announced: Mapping[str, tuple[Info, str]] = {}
+        self._announced: Mapping[str, tuple[MemberInfo, str]] = {}
 
-    def members(self, group: str) -> Mapping[str, Info]:
+    def members(self, group: str) -> Mapping[str, MemberInfo]:
         direct = self._registry.members(group)
         return {**_joined(self._roster.read()), **direct} if group == AGENT_GROUP else direct
 
-    def watch(self, group: str, changed: Changed) -> Closing:
+    def watch(self, group: str, changed: Changed) -> Closeable:
         if group != AGENT_GROUP:
             return self._registry.watch(group, changed)
         watch = _Watch(self._registry, self._roster, changed)
@@ -63,10 +63,10 @@ class RegistryWithJoined:
                 found[name] = {**one.abilities, "joined": "1", "boot": one.boot, "unready": why_unready(view, one)}
         return found
 
-    def register(self, group: str, member: str, info: Info) -> Registration:
+    def register(self, group: str, member: str, info: MemberInfo) -> Registration:
         return self._registry.register(group, member, info)
 
-    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closing:
+    def campaign(self, office: str, candidate: str, lead: Callable[[Term], None]) -> Closeable:
         return self._registry.campaign(office, candidate, lead)
 
     def leader(self, office: str) -> tuple[str, int] | None:
@@ -79,11 +79,11 @@ class RegistryWithJoined:
 class _Watch:
     def __init__(self, registry: Registry, roster: Roster, changed: Changed) -> None:
         self._roster, self._changed, self._lock = roster, changed, threading.Lock()
-        self._direct: Mapping[str, Info] | None = None
+        self._direct: Mapping[str, MemberInfo] | None = None
         self.closed = False
         self._watch = registry.watch(AGENT_GROUP, self.call)
 
-    def call(self, direct: Mapping[str, Info] | None = None) -> None:
+    def call(self, direct: Mapping[str, MemberInfo] | None = None) -> None:
         with self._lock:
             if direct is not None:
                 self._direct = direct
@@ -95,5 +95,5 @@ class _Watch:
         self._watch.close()
 
 
-def _joined(view: RosterView) -> dict[str, Info]:
+def _joined(view: RosterView) -> dict[str, MemberInfo]:
     return {name: boot.info for name, boot in view.boots.items() if not view.is_lost(boot)}

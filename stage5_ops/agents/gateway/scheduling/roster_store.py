@@ -10,7 +10,7 @@ from typing import Any
 
 from redis import Redis
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.domain.errors import BadMessage
 from common.domain.messages import Heartbeat
 from common.redis_client.connect import redis_errors
@@ -38,7 +38,7 @@ class JoinedBoot:
     expiry: int
     length: int
     """That of its lease."""
-    info: Info
+    info: MemberInfo
     """What a direct agent would register."""
     abilities: Mapping[str, str]
     """The fields of its lease that say which tasks it can run."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from common.contracts import Info, Registry
+from common.contracts import MemberInfo, Registry
 from common.domain.errors import Unavailable
 from common.text.formatting import json_object
 from common.text.phrases import phrase
@@ -28,7 +28,7 @@ ECHO = 30.0
 
 def failing(survey: Survey, fleet: Fleet, registry: Registry | None) -> Iterator[Problem]:
     """Yield one problem for each such process. Run it after the other checks, which may explain the failures."""
-    reports: dict[str, Info] = {
+    reports: dict[str, MemberInfo] = {
         f"agent:{name}": {"host": agent.host, **json_object(agent.failing)}
         for name, agent in fleet.agents.items()
         if agent.failing and survey.machine(name).owner == survey.project
@@ -55,7 +55,7 @@ def _follows_outage(survey: Survey) -> bool:
     return abs(survey.now - SurveyStore(survey.store).outage_ended_at()) < ECHO
 
 
-def _registered(survey: Survey, registry: Registry | None) -> Mapping[str, Info]:
+def _registered(survey: Survey, registry: Registry | None) -> Mapping[str, MemberInfo]:
     if registry and survey.cluster["schedulers"] is None:
         # A request would block until its time limit.
         raise Unavailable("the registry does not answer")

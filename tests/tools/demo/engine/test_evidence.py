@@ -6,7 +6,7 @@ from itertools import chain, repeat
 
 import pytest
 
-from common.contracts import Info
+from common.contracts import MemberInfo
 from common.rpc.client import Providers
 from dts_tools.demo.engine.actions import InjectFault, Push, Release
 from dts_tools.demo.engine.api_actions import SubmitInBackground
@@ -82,7 +82,7 @@ def test_stage_4_waits_for_an_api_that_finds_task_managers_late(monkeypatch: pyt
         assert isinstance(world, InProcessWorld)
         world.fault("stop", "api-1")
 
-        def late(providers: Providers, members: Mapping[str, Info]) -> None:
+        def late(providers: Providers, members: Mapping[str, MemberInfo]) -> None:
             threading.Event().wait(2)
             changed(providers, members)
 

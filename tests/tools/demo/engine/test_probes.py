@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from common.contracts import Traffic
+from common.contracts import QueueStats
 from common.domain.messages import Heartbeat
 from common.store.keys import Keys
 from dts_tools.demo import probes
@@ -80,7 +80,7 @@ def logged(role: str, line: str, *found: TaskSnapshot, **more: Any) -> SystemSna
 
 
 def waiting(queue: str, count: int) -> SystemSnapshot:
-    return picture(read_traffic=lambda: [Traffic(queue, count)])
+    return picture(read_traffic=lambda: [QueueStats(queue, count)])
 
 
 def problems(*kinds: str) -> SystemSnapshot:
