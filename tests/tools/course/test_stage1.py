@@ -28,8 +28,8 @@ DONE = f'    if redis.hget(key, "status") in {ENDED}:\n        return\n'
 IN_MEMORY = '    if key in globals().setdefault("seen", set()):\n        return\n    seen.add(key)\n'
 BRPOP = 'redis.brpop(["queue:tasks"], timeout=1)'
 PEEK = '(newest := redis.lindex("queue:tasks", 0)) and ("", newest)'
-RPOP = "redis.rpop(in_hand)"
-LREM = "redis.lrem(in_hand, 1, message)"
+RPOP = "redis.rpop(own_list)"
+LREM = "redis.lrem(own_list, 1, message)"
 COUNT = 'redis.hincrby(key, "attempt", 1)'
 WAITS = "output, _ = command.communicate(timeout=limit)"
 END_OLD = "os.killpg(int(group), signal.SIGKILL)"
@@ -97,7 +97,7 @@ MORE = [
     ("dies of a huge timeout", "1.3", 7, "<= 1_000_000", "> 0", "odd"),
     ("dies of deeply nested JSON", "1.3", 3, ", RecursionError", "", "huge"),
     ("counts attempts elsewhere", "1.6", 6, COUNT, 'redis.incr(f"{key}:count")', "attempt"),
-    ("never empties its list", "1.6", 6, RPOP, 'redis.blmove("queue:tasks", in_hand, 1, "RIGHT", "RIGHT")', "removed"),
+    ("never empties its list", "1.6", 6, RPOP, 'redis.blmove("queue:tasks", own_list, 1, "RIGHT", "RIGHT")', "removed"),
 ]
 """Wrong programs that prove nothing else. Only `python -m benchmarks.course_verdicts` checks them."""
 

@@ -21,8 +21,8 @@ STORE = "store_end([key], [attempt, *(part for field in end.items() for part in 
 LOOK_THEN_STORE = "if redis.hget(key, 'attempt') == str(attempt): redis.hset(key, mapping=end)"
 TAKE = '["scheduler:term", queue, "queue:tasks"], [term, "RIGHT"]'
 TAKE_ALWAYS = '[f"term:{term}", queue, "queue:tasks"], [term, "RIGHT"]'
-OWN_LIST = "redis.lindex(in_hand, -1)"
-ANY_LIST = "(redis.lindex(in_hand, -1) or redis.lmove('queue:tasks', in_hand, 'RIGHT', 'LEFT'))"
+OWN_LIST = "redis.lindex(own_list, -1)"
+ANY_LIST = "(redis.lindex(own_list, -1) or redis.lmove('queue:tasks', own_list, 'RIGHT', 'LEFT'))"
 SCAN = """queues = list(redis.scan_iter("queue:agent:*"))
     live = zookeeper.get_children("/live-agents")"""
 REMEMBER = """live = zookeeper.get_children("/live-agents")
@@ -50,7 +50,7 @@ ELECTED_ONCE = """while True:
         while False:"""
 AS_NUMBERS = "tonumber(redis.call('GET', KEYS[1]) or 0) > tonumber(ARGV[1])"
 AS_TEXTS = "(redis.call('GET', KEYS[1]) or '0') > ARGV[1]"
-REMOVE = 'redis.lrem(in_hand, -1, message.encode(errors="surrogateescape"))'
+REMOVE = 'redis.lrem(own_list, -1, message.encode(errors="surrogateescape"))'
 MISTAKES = [
     ("still takes from the queue", "2.1", 1, OWN_LIST, ANY_LIST, "own"),
     ("registers under another path", "2.1", 1, "/live-agents/", "/agents/", "misplaced"),
@@ -72,17 +72,17 @@ MISTAKES = [
     ("overwrites the result", "2.6", 5, "", "", "kept"),
     ("compares first, writes then", "2.6", 6, STORE, LOOK_THEN_STORE, "kept"),
     ("waits to be told", "2.7", 6, "", "", "alone"),
-    ("removes whichever message is oldest", "2.6", 6, REMOVE, "redis.rpop(in_hand)", "removed"),
+    ("removes whichever message is oldest", "2.6", 6, REMOVE, "redis.rpop(own_list)", "removed"),
     ("only asks its command to end", "2.7", 7, "signal.SIGKILL", "signal.SIGTERM", "stubborn"),
     ("compares terms as texts", "2.5", 5, AS_NUMBERS, AS_TEXTS, "reelected"),
 ]
 MORE = [
     ("leads on after its session", "2.4", 4, WORK, ELECTED_ONCE, "expired"),
     ("sends its term only with a task", "2.5", 5, READ, f'redis.llen("queue:tasks") and ({READ})', "announced"),
-    ("always stores agent-1", "2.1", 1, '"agent": me', '"agent": "agent-1"', "named"),
+    ("always stores agent-1", "2.1", 1, '"agent": agent_id', '"agent": "agent-1"', "named"),
     ("ignores the session timeout", "2.1", 1, 'float(os.environ["DTS_SESSION"])', "30", "killed"),
     ("gives tasks to nobody", "2.2", 2, READ, NOBODY, "waited"),
-    ("takes the message out of its list", "2.3", 3, OWN_LIST, "redis.rpop(in_hand)", "lost"),
+    ("takes the message out of its list", "2.3", 3, OWN_LIST, "redis.rpop(own_list)", "lost"),
     ("never stops leading", "2.4", 4, WORK, WORK_FOR_EVER, "still"),
     ("stores that its command was killed", "2.7", 7, "if not zookeeper.connected:", "if False:", "unstored"),
 ]

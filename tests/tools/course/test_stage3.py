@@ -12,10 +12,10 @@ pytestmark = pytest.mark.long
 NOT_MINE = "elif boot != alive or (task_id, int(attempt)) not in sent"
 LIVE = 'zookeeper.get_children("/live-agents")'
 FROM_THE_START = """, auto_offset_reset="earliest")
-orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])"""
+consumer.assign([TopicPartition(f"task-dispatch-topic.{agent_id}", 0)])"""
 FROM_NOW = """)
-orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
-orders.position(*orders.assignment())
+consumer.assign([TopicPartition(f"task-dispatch-topic.{agent_id}", 0)])
+consumer.position(*consumer.assignment())
 boot = type("AnyBoot", (str,), {"__ne__": lambda *_: False})(boot)"""
 FIRST_LOOK = """zookeeper.start()
 try:"""
@@ -29,7 +29,7 @@ __import__("threading").Thread(target=stay_registered, daemon=True).start()
 registered = lambda: True
 try:"""
 """The thread is slower than the consumer's first poll, unless Kafka answers late."""
-AT_THE_END_FIRST = f"orders.position(*orders.assignment())\n{IN_BACKGROUND}"
+AT_THE_END_FIRST = f"consumer.position(*consumer.assignment())\n{IN_BACKGROUND}"
 STORE = """store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])"""
 REMEMBER = """ended, key = globals().setdefault("ended", set()), f"task:{of['task_id']}"
         owner = [str(of[name]).encode() for name in ("attempt", "agent", "boot")]
@@ -71,15 +71,15 @@ MISTAKES = [
     ("keeps failed tasks in the list", "3.6", 6, 'in {"SUCCESS", "FAILED"}', '== "SUCCESS"', "removed"),
     ("begins at the end, and ignores boots", "3.1", 1, FROM_THE_START, FROM_NOW, "old"),
     ("always reports attempt 1", "3.2", 2, '"attempt": task["attempt"]', '"attempt": 1', "sender"),
-    ("uses the task as the key", "3.2", 2, ", me.encode())", ', task["taskId"].encode())', "key"),
+    ("uses the task as the key", "3.2", 2, ", agent_id.encode())", ', task["taskId"].encode())', "key"),
     ("does not count its messages", "3.2", 2, "next(numbers)", "1", "numbered"),
     ("believes another boot", "3.3", 3, "or task[3] ~= ARGV[3]", "", "boot"),
     ("remembers the ended tasks in memory", "3.3", 3, STORE, REMEMBER, "elsewhere"),
     ("registers before it listens", "3.1", 0, "", "", "first"),
     ("begins at the end, and registers in a thread", "3.1", 0, FIRST_LOOK, IN_BACKGROUND, "first"),
-    ("runs what was meant for its earlier life", "3.1", 1, 'order.get("boot") != boot', "False", "old"),
+    ("runs what was meant for its earlier life", "3.1", 1, 'dispatch.get("boot") != boot', "False", "old"),
     ("writes instead of reporting", "3.2", 1, "", "", "running"),
-    ("sends messages without a key", "3.2", 2, ", me.encode())", ")", "key"),
+    ("sends messages without a key", "3.2", 2, ", agent_id.encode())", ")", "key"),
     (
         "still writes",
         "3.2",
@@ -99,12 +99,12 @@ MISTAKES = [
         "3.5",
         5,
         "time.sleep(1)",
-        "time.sleep(1)\n        while held:\n            time.sleep(0.1)",
+        "time.sleep(1)\n        while running_tasks:\n            time.sleep(0.1)",
         "busy",
     ),
-    ("is unknown to dts", "3.5", 5, '.sadd("agents:known", me)', "", "known"),
+    ("is unknown to dts", "3.5", 5, '.sadd("agents:known", agent_id)', "", "known"),
     ("leaves a lease of ten minutes", "3.5", 5, "lease, 5000", "lease, 600000", "takeover"),
-    ("runs a repeated order", "3.5", 5, "if attempt in begun:", "if False:", "twice"),
+    ("runs a repeated order", "3.5", 5, "if attempt in started_attempts:", "if False:", "twice"),
     ("sends an order once", "3.6", 6, 'elif status == "SCHEDULED"', "elif False", "sent"),
     ("sends before it stores", "3.6", 6, GIVE, SEND_THEN_GIVE, "first"),
     ("takes a new life for the old one", "3.6", 6, "elif boot != alive", "elif not alive", "again"),
@@ -117,14 +117,14 @@ MORE = [
     ("counts characters as bytes", "3.2", 2, "len(done.stdout.encode())", "len(done.stdout)", "log"),
     ("sends no log", "3.2", 2, 'log=result["output"]', 'log=""', "log"),
     ("fails only with a message", "3.2", 2, '"FAILED" if ', '"FAILED" if done.stdout and ', "failed"),
-    ("runs one task of a message", "3.1", 1, 'in order["tasks"]', 'in order["tasks"][:1]', "several"),
+    ("runs one task of a message", "3.1", 1, 'in dispatch["tasks"]', 'in dispatch["tasks"][:1]', "several"),
     ("counts attempts itself", "3.1", 1, 'task["attempt"])', 'redis.hincrby(key, "attempt"))', "result"),
     ("gives no reason", "3.2", 2, '"EXIT_CODE" if done.returncode else None', "None", "reason"),
     ("stores every end as a success", "3.3", 3, 'result["status"]', '"SUCCESS"', "failed"),
     ("stores one update of a message", "3.3", 3, '["updates"]:', '["updates"][:1]:', "several"),
     ("has a group of its own", "3.4", 4, '"managers"', 'os.environ["DTS_AGENT"]', "group"),
-    ("never commits", "3.4", 4, "reports.commit()", "pass", "uncommitted"),
-    ("holds tasks for ever", "3.5", 5, "held.remove(task)", "pass", "current"),
+    ("never commits", "3.4", 4, "consumer.commit()", "pass", "uncommitted"),
+    ("holds tasks for ever", "3.5", 5, "running_tasks.remove(task)", "pass", "current"),
     ("never names its last report", "3.5", 5, "told=told", "told=0", "current"),
     ("keeps ended tasks in the list", "3.6", 6, "redis.lrem(queue, -1, message)", "pass", "removed"),
     ("makes a new attempt of an unsent order", "3.6", 6, "elif boot != alive", NOT_MINE, "resent"),

@@ -10,7 +10,7 @@ from redis import Redis
 
 # Bytes that are no text come as "\ufffd", instead of ending the program.
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
-in_hand = f"queue:agent:{os.environ['DTS_AGENT']}"
+own_list = f"queue:agent:{os.environ['DTS_AGENT']}"
 
 
 def read(message: str) -> dict[str, Any]:
@@ -68,9 +68,9 @@ def handle(message: str) -> None:
 
 while True:
     # The message stays in this agent's own list until the end of its task is stored.
-    message = redis.lindex(in_hand, -1)
+    message = redis.lindex(own_list, -1)
     if message is None:
-        redis.blmove("queue:tasks", in_hand, 1, "RIGHT", "LEFT")
+        redis.blmove("queue:tasks", own_list, 1, "RIGHT", "LEFT")
     else:
         handle(message)
-        redis.rpop(in_hand)
+        redis.rpop(own_list)

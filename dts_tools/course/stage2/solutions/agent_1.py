@@ -11,8 +11,8 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from redis import Redis
 
-me = os.environ["DTS_AGENT"]
-in_hand, node = f"queue:agent:{me}", f"/live-agents/{me}"
+agent_id = os.environ["DTS_AGENT"]
+own_list, node = f"queue:agent:{agent_id}", f"/live-agents/{agent_id}"
 # With "surrogateescape", bytes that are not UTF-8 raise no error, and `encode` can restore them for LREM.
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="surrogateescape")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
@@ -20,10 +20,10 @@ zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["D
 
 def registered() -> bool:
     """Register, unless that is done. The entry of an earlier life has to go first: it would disappear while we work."""
-    there = zookeeper.exists(node)
-    if there:
+    existing_node = zookeeper.exists(node)
+    if existing_node:
         session = zookeeper.client_id  # None without a connection
-        return bool(session and there.owner_session_id == session[0])
+        return bool(session and existing_node.owner_session_id == session[0])
     zookeeper.create(node, ephemeral=True, makepath=True)
     return True
 
@@ -70,7 +70,7 @@ def handle(message: str) -> None:
     if redis.hget(key, "status") in {"SUCCESS", "FAILED"}:
         return
     attempt = redis.hincrby(key, "attempt", 1)
-    redis.hset(key, mapping={"status": "RUNNING", "agent": me})
+    redis.hset(key, mapping={"status": "RUNNING", "agent": agent_id})
     redis.hset(key, mapping=run(task["content"], attempt))
 
 
@@ -81,7 +81,7 @@ zookeeper.start()
 try:
     while not stopping.is_set():
         try:
-            message = redis.lindex(in_hand, -1) if registered() else None
+            message = redis.lindex(own_list, -1) if registered() else None
         except KazooException:
             message = None
         if message is None:
@@ -89,7 +89,7 @@ try:
         else:
             handle(message)
             # Not RPOP: a scheduler may have taken this message back, and the oldest one is another task then.
-            redis.lrem(in_hand, -1, message.encode(errors="surrogateescape"))
+            redis.lrem(own_list, -1, message.encode(errors="surrogateescape"))
 finally:
     # Ends the session: the entry goes at once.
     zookeeper.stop()

@@ -13,21 +13,21 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from redis import Redis
 
-me, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
-node = f"/live-agents/{me}"
+agent_id, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
+node = f"/live-agents/{agent_id}"
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # It begins where the topic ends when it is read for the first time.
-orders = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"])
-orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
+consumer = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"])
+consumer.assign([TopicPartition(f"task-dispatch-topic.{agent_id}", 0)])
 
 
 def registered() -> bool:
     """Register, unless that is done. The entry of an earlier life has to go first: it would disappear while we work."""
-    there = zookeeper.exists(node)
-    if there:
+    existing_node = zookeeper.exists(node)
+    if existing_node:
         session = zookeeper.client_id  # None without a connection
-        return bool(session and there.owner_session_id == session[0])
+        return bool(session and existing_node.owner_session_id == session[0])
     zookeeper.create(node, json.dumps({"boot": boot}).encode(), ephemeral=True, makepath=True)
     return True
 
@@ -57,14 +57,14 @@ def run(content: str, attempt: int) -> dict[str, str | int]:
 def handle(message: bytes) -> None:
     """Run the tasks of an order. Each is in its hash already; the order only names it."""
     try:
-        order = json.loads(message)
+        dispatch = json.loads(message)
     except (ValueError, RecursionError) as error:
         # Each boot reads the topic from its beginning, so this message would end all of them.
         print("unreadable:", repr(error))
         return
-    if not isinstance(order, dict) or order.get("boot") != boot:
+    if not isinstance(dispatch, dict) or dispatch.get("boot") != boot:
         return
-    for task in order["tasks"]:
+    for task in dispatch["tasks"]:
         key = f"task:{task['taskId']}"
         redis.hset(key, "status", "RUNNING")
         redis.hset(key, mapping=run(redis.hget(key, "content"), task["attempt"]))
@@ -83,7 +83,7 @@ try:
         if not ready:
             time.sleep(0.05)
             continue
-        for records in orders.poll(timeout_ms=200).values():
+        for records in consumer.poll(timeout_ms=200).values():
             for record in records:
                 handle(record.value)
 finally:

@@ -15,32 +15,32 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 from redis import Redis
 
-me, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
-node = f"/live-agents/{me}"
+agent_id, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
+node = f"/live-agents/{agent_id}"
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # From the beginning of the topic: whatever is sent while this agent registers is in there.
-orders = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"], auto_offset_reset="earliest")
-orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
+consumer = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"], auto_offset_reset="earliest")
+consumer.assign([TopicPartition(f"task-dispatch-topic.{agent_id}", 0)])
 managers = KafkaProducer(bootstrap_servers=os.environ["DTS_KAFKA"])
 numbers = count(1)
 
 
 def registered() -> bool:
     """Register, unless that is done. The entry of an earlier life has to go first: it would disappear while we work."""
-    there = zookeeper.exists(node)
-    if there:
+    existing_node = zookeeper.exists(node)
+    if existing_node:
         session = zookeeper.client_id  # None without a connection
-        return bool(session and there.owner_session_id == session[0])
+        return bool(session and existing_node.owner_session_id == session[0])
     zookeeper.create(node, json.dumps({"boot": boot}).encode(), ephemeral=True, makepath=True)
     return True
 
 
 def report(task: dict[str, Any], **what: Any) -> None:
     """Say what happened to a task. Messages with the same key stay in order."""
-    of = {"task_id": task["taskId"], "attempt": task["attempt"], "agent": me, "boot": boot}
-    message = {"schema": 1, "agent": me, "boot": boot, "number": next(numbers), "updates": [{"of": of, **what}]}
-    managers.send("task-status-update-topic", json.dumps(message).encode(), me.encode()).get(timeout=10)
+    of = {"task_id": task["taskId"], "attempt": task["attempt"], "agent": agent_id, "boot": boot}
+    message = {"schema": 1, "agent": agent_id, "boot": boot, "number": next(numbers), "updates": [{"of": of, **what}]}
+    managers.send("task-status-update-topic", json.dumps(message).encode(), agent_id.encode()).get(timeout=10)
 
 
 def run(content: str, attempt: int) -> dict[str, Any]:
@@ -72,14 +72,14 @@ def run(content: str, attempt: int) -> dict[str, Any]:
 def handle(message: bytes) -> None:
     """Run the tasks of an order. Each is in its hash already; the order only names it."""
     try:
-        order = json.loads(message)
+        dispatch = json.loads(message)
     except (ValueError, RecursionError) as error:
         # Each boot reads the topic from its beginning, so this message would end all of them.
         print("unreadable:", repr(error))
         return
-    if not isinstance(order, dict) or order.get("boot") != boot:
+    if not isinstance(dispatch, dict) or dispatch.get("boot") != boot:
         return
-    for task in order["tasks"]:
+    for task in dispatch["tasks"]:
         report(task, began=0)
         result = run(redis.hget(f"task:{task['taskId']}", "content"), task["attempt"])
         report(task, result=result, offset=0, log=result["output"])
@@ -98,7 +98,7 @@ try:
         if not ready:
             time.sleep(0.05)
             continue
-        for records in orders.poll(timeout_ms=200).values():
+        for records in consumer.poll(timeout_ms=200).values():
             for record in records:
                 handle(record.value)
 finally:

@@ -7,7 +7,7 @@ from kafka import KafkaConsumer
 from redis import Redis
 
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"])
-reports = KafkaConsumer(
+consumer = KafkaConsumer(
     "task-status-update-topic",
     bootstrap_servers=os.environ["DTS_KAFKA"],
     group_id="managers",
@@ -36,9 +36,9 @@ def handle(message: bytes) -> None:
         store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])
 
 
-for record in reports:
+for record in consumer:
     # Taken: nobody else should get it.
-    reports.commit()
+    consumer.commit()
     try:
         handle(record.value)
     except (ValueError, TypeError, KeyError) as error:

@@ -8,7 +8,7 @@ from kafka.errors import KafkaError
 from redis import Redis
 
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"])
-reports = KafkaConsumer(
+consumer = KafkaConsumer(
     "task-status-update-topic",
     bootstrap_servers=os.environ["DTS_KAFKA"],
     group_id="managers",
@@ -39,13 +39,13 @@ def handle(message: bytes) -> None:
         store([f"task:{of['task_id']}"], [of["attempt"], of["agent"], of["boot"], *values])
 
 
-for record in reports:
+for record in consumer:
     try:
         handle(record.value)
     except (ValueError, TypeError, KeyError) as error:
         print("unreadable:", repr(error))
     try:
-        reports.commit()
+        consumer.commit()
     except KafkaError as error:
         # Another manager has this part of the topic now. It stores the message again, which changes nothing.
         print("not settled:", repr(error))

@@ -24,7 +24,7 @@ class Refused(Exception):
     """The request can't be carried out: a status, and the reason."""
 
 
-def checked(raw: bytes) -> dict[str, Any]:
+def parse_task(raw: bytes) -> dict[str, Any]:
     """Return the task that a request describes. Raises Refused."""
     try:
         task = json.loads(raw)
@@ -62,7 +62,7 @@ class Api(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         raw = self.rfile.read(int(self.headers["Content-Length"]))
-        self.answer(lambda: submit(checked(raw)))
+        self.answer(lambda: submit(parse_task(raw)))
 
     def do_GET(self) -> None:
         self.answer(lambda: read(self.path.rpartition("/")[2]))

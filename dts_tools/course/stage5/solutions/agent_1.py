@@ -15,22 +15,22 @@ from kazoo.exceptions import KazooException
 from redis import Redis
 from redis.exceptions import RedisError
 
-me, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
-node, lease = f"/live-agents/{me}", f"agent:{me}"
+agent_id, boot = os.environ["DTS_AGENT"], secrets.token_hex(4)
+node, lease = f"/live-agents/{agent_id}", f"agent:{agent_id}"
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"], decode_responses=True, encoding_errors="replace")
 zookeeper = KazooClient(os.environ["DTS_ZOOKEEPER"], timeout=float(os.environ["DTS_SESSION"]))
 # From the beginning of the topic: whatever is sent while this agent registers is in there.
-orders = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"], auto_offset_reset="earliest")
-orders.assign([TopicPartition(f"task-dispatch-topic.{me}", 0)])
+consumer = KafkaConsumer(bootstrap_servers=os.environ["DTS_KAFKA"], auto_offset_reset="earliest")
+consumer.assign([TopicPartition(f"task-dispatch-topic.{agent_id}", 0)])
 managers = KafkaProducer(bootstrap_servers=os.environ["DTS_KAFKA"])
-begun: set[tuple[str, int]] = set()
-reports = 0
+started_attempts: set[tuple[str, int]] = set()
+report_count = 0
 
 
 def renew() -> None:
     """Renew the lease. In one transaction: a lease without an end would outlive this agent."""
     with redis.pipeline() as together:
-        together.hset(lease, "boot", boot).pexpire(lease, 4000).sadd("agents:known", me).execute()
+        together.hset(lease, "boot", boot).pexpire(lease, 4000).sadd("agents:known", agent_id).execute()
 
 
 def keep_alive() -> None:
@@ -45,21 +45,21 @@ def keep_alive() -> None:
 
 def registered() -> bool:
     """Register, unless that is done. The entry of an earlier life has to go first: it would disappear while we work."""
-    there = zookeeper.exists(node)
-    if there:
+    existing_node = zookeeper.exists(node)
+    if existing_node:
         session = zookeeper.client_id  # None without a connection
-        return bool(session and there.owner_session_id == session[0])
+        return bool(session and existing_node.owner_session_id == session[0])
     zookeeper.create(node, json.dumps({"boot": boot, "slots": 1}).encode(), ephemeral=True, makepath=True)
     return True
 
 
 def report(task: dict[str, Any], **what: Any) -> None:
     """Say what happened to a task. Messages with the same key stay in order."""
-    global reports
-    reports += 1
-    of = {"task_id": task["taskId"], "attempt": task["attempt"], "agent": me, "boot": boot}
-    message = {"schema": 1, "agent": me, "boot": boot, "number": reports, "updates": [{"of": of, **what}]}
-    managers.send("task-status-update-topic", json.dumps(message).encode(), me.encode()).get()
+    global report_count
+    report_count += 1
+    of = {"task_id": task["taskId"], "attempt": task["attempt"], "agent": agent_id, "boot": boot}
+    message = {"schema": 1, "agent": agent_id, "boot": boot, "number": report_count, "updates": [{"of": of, **what}]}
+    managers.send("task-status-update-topic", json.dumps(message).encode(), agent_id.encode()).get()
 
 
 def run(content: str, attempt: int) -> dict[str, Any]:
@@ -91,19 +91,19 @@ def run(content: str, attempt: int) -> dict[str, Any]:
 def handle(message: bytes) -> None:
     """Run the tasks of an order, unless they have begun, or are no longer ours."""
     try:
-        order = json.loads(message)
+        dispatch = json.loads(message)
     except (ValueError, RecursionError) as error:
         # Each boot reads the topic from its beginning, so this message would end all of them.
         print("unreadable:", repr(error))
         return
-    if not isinstance(order, dict) or order.get("boot") != boot or order["kind"] != "dispatch":
+    if not isinstance(dispatch, dict) or dispatch.get("boot") != boot or dispatch["kind"] != "dispatch":
         return
-    for task in order["tasks"]:
+    for task in dispatch["tasks"]:
         key, attempt = f"task:{task['taskId']}", task["attempt"]
         content, *ours = redis.hmget(key, "content", "status", "attempt", "agent", "boot")
-        if (key, attempt) in begun or ours != ["SCHEDULED", str(attempt), me, boot]:
+        if (key, attempt) in started_attempts or ours != ["SCHEDULED", str(attempt), agent_id, boot]:
             continue
-        begun.add((key, attempt))
+        started_attempts.add((key, attempt))
         print("starting a command")
         report(task, began=0)
         result = run(content, attempt)
@@ -120,7 +120,7 @@ try:
     while not stopping.is_set():
         try:
             if registered():
-                for records in orders.poll(timeout_ms=200).values():
+                for records in consumer.poll(timeout_ms=200).values():
                     for record in records:
                         handle(record.value)
             else:

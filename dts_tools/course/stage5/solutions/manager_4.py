@@ -11,7 +11,7 @@ from redis import Redis
 from redis.exceptions import RedisError
 
 redis = Redis.from_url(os.environ["DTS_REDIS_URL"])
-reports = KafkaConsumer(
+consumer = KafkaConsumer(
     "task-status-update-topic",
     bootstrap_servers=os.environ["DTS_KAFKA"],
     group_id="managers",
@@ -78,11 +78,11 @@ def stored(message: bytes) -> bool:
 
 def work() -> None:
     """Store and settle messages, as long as Kafka is there. Raises KafkaError."""
-    for record in reports:
+    for record in consumer:
         while not stored(record.value):
             time.sleep(0.2)
         try:
-            reports.commit()
+            consumer.commit()
         except KafkaError as error:
             # Another manager has this part of the topic now. It stores the message again, which changes nothing.
             log("not settled", error=repr(error))
