@@ -17,7 +17,7 @@ from typing import Any
 from prometheus_client import CollectorRegistry
 
 from common.executors.containment.auto import AutoProcessGroups
-from common.executors.containment.orphans import kill_marked
+from common.executors.containment.orphans import kill_by_environment
 from common.executors.lookup import custom_types, load_executors
 from common.features.stage5.fields import LARGE_PARAMS, PARAM_FILES
 from common.features.stage5.trust import SANDBOX
@@ -189,7 +189,7 @@ def replacements(exchange: Callable[[], RpcRouter]) -> Mapping[Any, Any]:
         support_values: lambda agent, _: agent.supported_task_fields.extend([RETURNS, PARAM_FILES, LARGE_PARAMS]),
         process_metrics: lambda *_: (CollectorRegistry(), ()),
         CancelToken: WakingCancelToken,
-        kill_marked: lambda mark, except_pid: machine().kill_marked(mark, except_pid),
+        kill_by_environment: lambda mark, except_pid: machine().kill_by_environment(mark, except_pid),
         custom_types: lambda _: set(),
         load_executors: lambda *_: {"SHELL": SimulatedExecutor(machine())},
     }

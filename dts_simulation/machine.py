@@ -100,8 +100,8 @@ class Machine:
         self.kill()
         self.boots = {boot: proof or how for boot, proof in self.boots.items()}
 
-    def kill_marked(self, mark: Mapping[str, str], spare: int = 0) -> int:
-        """Kill the commands with this mark. Replaces common.executors.containment.orphans.kill_marked."""
+    def kill_by_environment(self, mark: Mapping[str, str], spare: int = 0) -> int:
+        """Kill the commands with this mark. Replaces common.executors.containment.orphans.kill_by_environment."""
         found = [command for command in self.commands if command.alive and _marked(command.task, mark)]
         for command in found:
             command.kill()

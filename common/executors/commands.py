@@ -325,7 +325,7 @@ class CommandRunner:
             linger=self._context.linger,  # seconds that background processes may outlive the main process
             limits=limits,
             user=self._context.user,
-            own_cwd=bool(task.spec.cwd),  # whether the task chose its working directory
+            has_custom_cwd=bool(task.spec.cwd),  # whether the task chose its working directory
             sandbox=self._context.sandbox,
             paths=paths,
         )

@@ -289,7 +289,7 @@ class _ProcessMonitor:
         """Send TERM to all processes of the task, and KILL after `grace` seconds."""
         if self.stop_reason is None:
             self.stop_reason = reason
-            self.terminator.terminate(skip_main=self.command.only_waits)
+            self.terminator.terminate(skip_main=self.command.main_process_only_waits)
             self._set_timer(self.command.grace, self._kill)
 
     def _kill_escaped(self) -> None:

@@ -36,14 +36,14 @@ class Command:
     """The task's own limits, in addition to those of the agent."""
     user: TaskUser | None = None
     """Who runs it, if not the agent's user."""
-    own_cwd: bool = False
+    has_custom_cwd: bool = False
     """Whether the task chose `cwd`."""
     sandbox: Sandbox | None = None
     paths: AttemptPaths = NO_PATHS
     """What the sandbox shows beside the system."""
     descriptors: tuple[int, ...] = ()
     """Open files that it inherits from `spawn`."""
-    only_waits: bool = False
+    main_process_only_waits: bool = False
     """Whether the main process only waits for the others. Then it gets no TERM, which would cut their grace short."""
 
 
@@ -153,7 +153,7 @@ class Child:
             return None
 
 
-class Spawned(Child):
+class PopenProcess(Child):
     """A program that Popen has started."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
@@ -177,8 +177,8 @@ def spawn(command: Command, output: int, *, stdin: int = subprocess.DEVNULL) -> 
 
     Agents with control groups use the faster launcher in launch/ instead, where they can.
     """
-    popen = partial(command.user.popen, enter=command.own_cwd) if command.user else subprocess.Popen
-    return Spawned(
+    popen = partial(command.user.popen, enter=command.has_custom_cwd) if command.user else subprocess.Popen
+    return PopenProcess(
         popen(
             command.argv,
             stdin=stdin,

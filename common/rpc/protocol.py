@@ -22,7 +22,7 @@ from pydantic_core import PydanticSerializationError, from_json, to_json
 from common.domain import errors
 from common.domain.errors import DtsError, Unanswered, Unavailable
 from common.domain.tracing import caller
-from common.process.logs import request
+from common.process.logs import current_request_id
 from common.text.phrases import decode_phrases, encode_phrases, phrases_in, with_phrases
 from dts_client.bundle_format import InvalidBundle
 from dts_client.dialer import detect_lost_link
@@ -196,7 +196,7 @@ def encode_request(arguments: dict[str, Any]) -> bytes:
     if current_caller.rights:
         arguments = {**arguments, RIGHTS_ARGUMENT: current_caller.rights.grants, SCOPE_ARGUMENT: current_caller.scope}
     metadata = {
-        REQUEST_ID_ARGUMENT: request.get(),
+        REQUEST_ID_ARGUMENT: current_request_id.get(),
         ADDRESS_ARGUMENT: current_caller.address,
         TRACEPARENT_ARGUMENT: current_caller.traceparent,
         TRACESTATE_ARGUMENT: current_caller.tracestate,

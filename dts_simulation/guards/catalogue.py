@@ -55,7 +55,7 @@ GUARDS: Mapping[str, Guard] = {
     "spool": Guard(
         stage=1,
         prevents="spool",
-        edits=[Edit("stage1_mvp/agent", "self._append(results)", "pass")],
+        edits=[Edit("stage1_mvp/agent", "self._write_to_disk(results)", "pass")],
         tasks=[TaskKind(0.5)],
         faults=[Fault(0.3, "down", "redis", 3.0), Fault(2.0, "kill", "agent-1", 0.5)],
     ),
@@ -128,7 +128,7 @@ GUARDS: Mapping[str, Guard] = {
                 "elseif task.agent ~= agent.name or task.boot ~= agent.boot or not has_lease then",
                 "elseif false then",
             ),
-            Edit("stage3_kafka/agent", "if message.body.boot == self._assigned.boot:", "if True:"),
+            Edit("stage3_kafka/agent", "if message.body.boot == self._assigned_attempts.boot:", "if True:"),
         ],
         tasks=[TaskKind(0.5)],
         faults=[Fault(0.3, "kill", "agent-1", 0.5)],

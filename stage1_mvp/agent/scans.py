@@ -13,7 +13,7 @@ from collections.abc import Callable
 from common.domain.result import Reason
 from common.domain.status import Answer
 from common.executors.commands import marker_variables
-from common.executors.containment.orphans import kill_marked
+from common.executors.containment.orphans import kill_by_environment
 from common.features.basic_store import BasicStore
 from common.process.service import INTERRUPTIBLE_WAIT, Service
 from common.store import SCRIPT_BATCH_SIZE
@@ -46,7 +46,7 @@ class RecoveryScan(Service):
 
     def __init__(self, store: CoreStore, agent: str, boot_id: str, boot_recovery_done: threading.Event) -> None:
         self._store = store
-        self._agent = agent
+        self._agent_id = agent
         self._boot_id = boot_id
         self._boot_recovery_done = boot_recovery_done
 
@@ -55,11 +55,11 @@ class RecoveryScan(Service):
         if not self._boot_recovery_done.is_set():
             return BOOT_RECOVERY_POLL_INTERVAL
         # This boot holds the lease, so the leases of this agent's earlier boots have ended.
-        lost_tasks = [task for task in self._store.in_flight_tasks(self._agent) if task.boot != self._boot_id]
+        lost_tasks = [task for task in self._store.in_flight_tasks(self._agent_id) if task.boot != self._boot_id]
         for task in lost_tasks:
             # End the task's processes before its next attempt can start. Their environment variables identify them.
-            kill_marked(marker_variables(task), except_pid=os.getpid())
-        outcomes = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent)
+            kill_by_environment(marker_variables(task), except_pid=os.getpid())
+        outcomes = self._store.requeue(lost_tasks, Reason.AGENT_LOST, self._agent_id)
         for task, (answer, new_status) in zip(lost_tasks, outcomes, strict=True):
             if answer is Answer.OK:
                 log.warning(
@@ -78,14 +78,14 @@ class PromotionScan(Service):
     def __init__(self, store: CoreStore, agent: str) -> None:
         """Set up the periodic scan that queues delayed tasks when they are due. `agent` is the id of this agent."""
         self._store = store
-        self._agent = agent
+        self._agent_id = agent
         # The scan also pages through all PENDING tasks, to find those that are missing from their queue.
         self._pending_tasks_offset = 0
         self._step_count = 0
 
     def step(self) -> float:
         """Queue the delayed tasks that are due. Every few steps, also repair tasks that are in no queue."""
-        _promote_due_tasks(self._store, self._agent)
+        _promote_due_tasks(self._store, self._agent_id)
         self._step_count += 1
         # Comparing with 1 includes the first step.
         if self._step_count % STEPS_PER_SWEEP == 1:
@@ -99,7 +99,7 @@ class PromotionScan(Service):
         PENDING, but no agent would ever take it.
         """
         # Check only one page each time, so that a million waiting tasks cost no more than a few.
-        requeued, checked = self._store.restore_queue_entries(self._agent, self._pending_tasks_offset)
+        requeued, checked = self._store.restore_queue_entries(self._agent_id, self._pending_tasks_offset)
         reached_end = checked != SCRIPT_BATCH_SIZE
         if reached_end:
             self._pending_tasks_offset = 0
@@ -126,11 +126,11 @@ class ExpiryScan(Service):
 
     def __init__(self, store: CoreStore, agent: str) -> None:
         self._store = store
-        self._agent = agent
+        self._agent_id = agent
 
     def step(self) -> float:
         """Fail one batch of tasks that have missed their start deadline. Returns the seconds until the next step."""
-        expired, checked = self._store.expire(self._agent)
+        expired, checked = self._store.expire(self._agent_id)
         if expired:
             log.info("%d tasks failed, because they did not start in time", expired)
         has_more_work = checked == SCRIPT_BATCH_SIZE
@@ -144,11 +144,11 @@ class PurgeScan(Service):
 
     def __init__(self, store: BasicStore, agent: str) -> None:
         self._store = store
-        self._agent = agent
+        self._agent_id = agent
 
     def step(self) -> float:
         """Delete one batch of old tasks and audit entries. Returns the seconds until the next step."""
-        deleted_tasks = self._store.purge(self._agent)
+        deleted_tasks = self._store.purge(self._agent_id)
         deleted_entries = self._store.trim_audit()
         if deleted_tasks or deleted_entries:
             return 0

@@ -37,11 +37,11 @@ class StoreReport:
         for batch in output_batches(chunks):
             self._store.log(batch, self._agent)
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+    def finished(self, results: Sequence[FinishedAttempt]) -> None:
         """Store results. Long output is stored before its result, so that an ended task has all its output."""
         long_logs = []
         short_results = []
-        for finished in ends:
+        for finished in results:
             if chunk_bytes(finished.log) > MAX_BATCH_BYTES:
                 long_logs.append(finished.log)
                 short_results.append(finished.without_log())

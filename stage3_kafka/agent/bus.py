@@ -65,7 +65,7 @@ class ControlMessageListener(Service):
         report: Report,
     ) -> None:
         self._inbox = inbox
-        self._assigned = assigned
+        self._assigned_attempts = assigned
         self._running_attempts = running_attempts
         self._report = report
         self.listening = threading.Event()
@@ -83,7 +83,7 @@ class ControlMessageListener(Service):
         failpoint("work-received")  # tests can crash the agent here
         for message in messages:
             # The topic may still have messages for an earlier boot of this agent.
-            if message.body.boot == self._assigned.boot:
+            if message.body.boot == self._assigned_attempts.boot:
                 self._handle(message.body)
         # If this process dies now, the leader sends the messages again.
         self._inbox.ack()
@@ -94,7 +94,7 @@ class ControlMessageListener(Service):
 
     def release_unstarted(self) -> None:
         """Release the attempts that have not started, so that other agents can run them."""
-        waiting = self._assigned.release_waiting()
+        waiting = self._assigned_attempts.release_waiting()
         if waiting:
             log.info("returning %d tasks that were not started", len(waiting), extra=task_fields(waiting))
             self._report.returned(waiting)
@@ -105,7 +105,7 @@ class ControlMessageListener(Service):
             case Dispatch():
                 self._queue_dispatched(message)
             case Cancel():
-                self._assigned.remove(message.tasks)
+                self._assigned_attempts.remove(message.tasks)
                 for task_id, attempt in message.tasks:
                     self._running_attempts.cancel(task_id, attempt)
             case Drain():
@@ -120,10 +120,10 @@ class ControlMessageListener(Service):
         self.draining.clear()
         if log.isEnabledFor(logging.DEBUG):
             log.debug("assigned", extra=task_fields(dispatch.tasks))
-        if len(self._assigned) >= MAX_WAITING_ATTEMPTS:
+        if len(self._assigned_attempts) >= MAX_WAITING_ATTEMPTS:
             return  # the leader will send the dispatch again
         # `add` skips and returns the attempts that this agent has given back to the leader earlier.
-        already_released = self._assigned.add(dispatch.tasks)
+        already_released = self._assigned_attempts.add(dispatch.tasks)
         # The leader still sends them, so report again that they were given back.
         if already_released:
             self._report.returned(already_released)
@@ -184,18 +184,18 @@ class BusReport:
             for batch in output_batches(chunks):
                 self._log_queue.put(map(LogUpdate, batch))
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+    def finished(self, results: Sequence[FinishedAttempt]) -> None:
         """Send the results of finished attempts. Long output goes first, in messages of its own."""
-        long_output, results = split_output(ends)
+        long_output, short_results = split_output(results)
         # A success also clears an outage of "starts". If a start could not be sent and the task has ended since, that
         # start goes out here, and `started` may not be called again to clear the outage.
         with self._outage_tracker.record_outcome("results"), self._outage_tracker.record_outcome("starts"):
             self.logs(long_output)
-            self._send([self._updates_for_result(finished) for finished in results])
-        if results:
-            self.on_results_sent(results, self._last_update_number)
+            self._send([self._updates_for_result(finished) for finished in short_results])
+        if short_results:
+            self.on_results_sent(short_results, self._last_update_number)
         self._reported_running.difference_update(
-            [(finished.task.task_id, finished.task.attempt) for finished in results]
+            [(finished.task.task_id, finished.task.attempt) for finished in short_results]
         )
 
     def send_empty_update(self) -> None:

@@ -60,10 +60,10 @@ class StoreCheck:
             for fields in hashes:
                 if isinstance(fields, Exception):
                     raise fields
-        return [(_answer(attempt, fields), fields) for attempt, fields in zip(attempts, hashes, strict=True)]
+        return [(_check_attempt(attempt, fields), fields) for attempt, fields in zip(attempts, hashes, strict=True)]
 
 
-def _answer(attempt: Attempt, fields: dict[str, str]) -> Answer:
+def _check_attempt(attempt: Attempt, fields: dict[str, str]) -> Answer:
     """Return OK if the task's hash shows that this attempt is the current one, and has not started."""
     if not fields:
         return Answer.NOT_FOUND

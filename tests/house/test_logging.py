@@ -6,7 +6,7 @@ import tomllib
 import pytest
 import yaml
 
-from common.process.logs import FIELDS
+from common.process.logs import CONTEXT_FIELDS
 from dts_tools.demo.engine.log_lines import OWN
 from tests.support.doc_pages import ROOT, between
 
@@ -17,7 +17,7 @@ PAGE = ROOT / "docs" / "reference" / "log-format.md"
 
 def test_the_table_lists_all_fields_of_a_line() -> None:
     documented = re.findall(r"^\| `(\w+)` \|", between(PAGE, "fields"), flags=re.MULTILINE)
-    assert sorted(documented) == sorted({*OWN, *FIELDS, "pid", "host", "request_id", "trace_id", "traces"})
+    assert sorted(documented) == sorted({*OWN, *CONTEXT_FIELDS, "pid", "host", "request_id", "trace_id", "traces"})
 
 
 def test_the_documented_configuration_of_vector_is_valid() -> None:

@@ -55,7 +55,7 @@ GUARDS = (
     Guard(
         "a result is on disk before it is sent",
         "stage1_mvp/agent/safety/spooler.py",
-        (("self._append(results)", "pass"),),
+        (("self._write_to_disk(results)", "pass"),),
         _crashing("kill-end-spooled"),
     ),
     Guard(

@@ -32,7 +32,7 @@ class Report(Protocol):
         """Publish output of running tasks. Raises Unavailable."""
         ...
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+    def finished(self, results: Sequence[FinishedAttempt]) -> None:
         """Publish results of attempts; returns when they are stored. Raises Unavailable."""
         ...
 

@@ -11,7 +11,7 @@ log = logging.getLogger("dts.executors")
 _MAX_KILL_ROUNDS = 10
 
 
-def kill_marked(mark: Mapping[str, str], except_pid: int) -> int:
+def kill_by_environment(mark: Mapping[str, str], except_pid: int) -> int:
     """Kill every process that was started with `mark` in its environment, until none is found. Blocks for some seconds.
 
     Returns their number. It also finds processes that left their session with `setsid`, unless they changed their

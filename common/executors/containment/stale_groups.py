@@ -46,8 +46,8 @@ def kill_recorded_groups(directory: Path) -> None:
 def kill_groups(bases: Iterable[Path]) -> None:
     """Kill the processes of all attempts below these groups, and remove the groups. Waits about a second for each.
 
-    Processes in the agent's own group are left alone, because they may not belong to a task. `kill_marked` finds those
-    that do.
+    Processes in the agent's own group are left alone, because they may not belong to a task. `kill_by_environment`
+    finds those that do.
     """
     for base in bases:
         # Tasks can write the record of the groups, so a list of pids counts only if the kernel confirms it.

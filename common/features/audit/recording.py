@@ -14,7 +14,7 @@ from common.domain.status import Answer
 from common.domain.tracing import caller
 from common.features.audit.entry import NO_FOLLOWERS, AuditEntry, Detail, DetailValue
 from common.features.audit.store import AuditOperations, encode_entries
-from common.process.logs import request
+from common.process.logs import current_request_id
 from common.store.script_entries import ScriptEntries, offered_entries
 from common.text.timestamps import from_seconds
 
@@ -143,7 +143,7 @@ def audit_entry(
     author = f"{by}/{who.user}" if who.user else by
     reason = " ".join(reason.split())
     given = {str(name): _detail_value(value) for name, value in (details or {}).items() if value is not None}
-    entry = AuditEntry(verb, ids, author, who.address, request.get(), projects=projects)
+    entry = AuditEntry(verb, ids, author, who.address, current_request_id.get(), projects=projects)
     return replace(entry, reason=reason, options=options, details=given)
 
 

@@ -27,22 +27,22 @@ class Election:
     ) -> None:
         self._client = client
         self._clock = clock
-        self._election = election
-        self._candidate = candidate
-        self._watch = lambda _event: on_change()
+        self._election_name = election
+        self._candidate_name = candidate
+        self._on_node_change = lambda _event: on_change()
         self._choose_new_prefix()
 
     def try_to_lead(self) -> Leadership | None:
         """Take part in the election. Returns the leadership if this candidate has the lowest node, otherwise None."""
         sent_at = self._clock.monotonic()
         session = self._client.session()
-        paths = _candidate_paths(self._client, self._election, self._watch)
+        paths = _candidate_paths(self._client, self._election_name, self._on_node_change)
         own_path = next((path for path in paths if path.startswith(self._path_prefix)), None)
         if own_path is None:
             # ZooKeeper appends the next number to the name. The next call finds the node, even if this reply is lost.
-            self._client.create(self._path_prefix, self._candidate.encode(), sequence=True)
+            self._client.create(self._path_prefix, self._candidate_name.encode(), sequence=True)
             return None
-        *lower_nodes, own_node = self._client.read_many(paths[: paths.index(own_path) + 1], self._watch)
+        *lower_nodes, own_node = self._client.read_many(paths[: paths.index(own_path) + 1], self._on_node_change)
         if own_node is None or own_node.session_id != session.id:
             # The node is gone, or belongs to an expired session. The next call creates a new one.
             self._choose_new_prefix()
@@ -51,17 +51,17 @@ class Election:
             # A live candidate has a lower number.
             return None
         # The epoch is the id of the transaction that created the node, so each leader has a larger one.
-        epoch = _epoch_of(self._client, self._election, own_node)
+        epoch = _epoch_of(self._client, self._election_name, own_node)
         return Leadership(epoch, valid_until=sent_at + VALID_SESSION_FRACTION * session.timeout)
 
     def resign(self) -> None:
         # The prefix stays, so that we recognize a deleted node if ZooKeeper is restored from a backup.
-        for path in _candidate_paths(self._client, self._election):
+        for path in _candidate_paths(self._client, self._election_name):
             if path.startswith(self._path_prefix):
                 self._client.delete(path)
 
     def _choose_new_prefix(self) -> None:
-        self._path_prefix = f"/{self._election}/election/{self._candidate}-{unique_token()}-"
+        self._path_prefix = f"/{self._election_name}/election/{self._candidate_name}-{unique_token()}-"
 
 
 def leader_of(client: ZooKeeperClient, election: str) -> tuple[str, int] | None:

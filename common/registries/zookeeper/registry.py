@@ -92,7 +92,7 @@ class _Presence:
     ) -> None:
         self._client = client
         self._path = path
-        self._watch = watch
+        self._on_node_change = watch
         self._clock = clock
         self._boot_id = boot_id
         self._data = data
@@ -104,7 +104,7 @@ class _Presence:
         while True:
             sent_at = self._clock.monotonic()
             session = self._client.session()
-            node = self._client.read(self._path, self._watch)
+            node = self._client.read(self._path, self._on_node_change)
             # Before our first registration, another process's node is just a leftover. It is replaced below.
             if self._registered_before and node and self._belongs_to_other_boot(node):
                 # This member was started again, and the new process has taken the node.

@@ -21,7 +21,7 @@ local Queue = require 'lib.queue'
 local Status = require 'lib.status'
 local Watches = require 'lib.watches'
 
-local newest_epoch, pending, drained, quarantined, known_agents = unpack(KEYS, 8, 12)
+local newest_epoch_key, pending, drained, quarantined, known_agents = unpack(KEYS, 8, 12)
 local epoch = ARGV[3]
 local FIELDS = { 'status', 'attempt', 'taskId', 'expiresAt', 'waiting', 'limits', 'watches', 'parkedIn',
   unpack(Hooks.fields.assign) }
@@ -34,7 +34,7 @@ local function request(n)
   return Status.read(id, key, history, FIELDS), agent, lease, in_flight, boot, tonumber(max_in_flight), why, why_id
 end
 
-local is_stale_leader = Leader.reject_if_stale(newest_epoch, epoch)
+local is_stale_leader = Leader.reject_if_stale(newest_epoch_key, epoch)
 local is_on_hold = Agents.on_hold()
 
 -- Reads an agent's state once for all its tasks, because only this script changes it meanwhile.
@@ -56,7 +56,7 @@ local function read_agent(name, lease, in_flight)
 end
 
 -- Returns why the task can't go to this boot of the agent, or nil.
-local function refusal(task, agent, boot, max_in_flight)
+local function refusal_reason(task, agent, boot, max_in_flight)
   if task.status ~= 'PENDING' then
     -- The queue is only a hint. Wrong entries are removed, or they would be returned again and again.
     redis.call('ZREM', pending, task.id)
@@ -102,7 +102,7 @@ local function assign(task, name, lease, in_flight, boot, max_in_flight, why, wh
     return { 'NOT_FOUND', 0 }
   end
   local agent = read_agent(name, lease, in_flight)
-  local refused = refusal(task, agent, boot, max_in_flight) or dequeue(task, agent)
+  local refused = refusal_reason(task, agent, boot, max_in_flight) or dequeue(task, agent)
   if refused then
     return { refused, tonumber(task.attempt) }
   end

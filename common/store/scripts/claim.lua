@@ -45,8 +45,8 @@ end
 local granted = { 'OK' }
 local parked_count = 0
 while #granted <= limit and parked_count < MAX_PARKED_PER_CALL do
-  local wanted = limit + 1 - #granted
-  local popped = redis.call('ZPOPMIN', pending, string.format('%d', wanted))
+  local free_slots = limit + 1 - #granted
+  local popped = redis.call('ZPOPMIN', pending, string.format('%d', free_slots))
   for at = 1, #popped, 2 do
     local id = popped[at]
     local score = popped[at + 1]
@@ -69,7 +69,7 @@ while #granted <= limit and parked_count < MAX_PARKED_PER_CALL do
       end
     end
   end
-  if #popped < 2 * wanted then
+  if #popped < 2 * free_slots then
     break
   end
 end

@@ -48,7 +48,7 @@ local function request(n)
 end
 
 -- Returns why this result must not be stored, or nil.
-local function refusal(task, result)
+local function refusal_reason(task, result)
   local is_own_attempt = task.attempt == result.attempt and task.agent == result.agent and task.boot == result.boot
   if not task.status then
     return 'NOT_FOUND'
@@ -112,7 +112,7 @@ end
 
 -- Stores a result. The task then ends, or returns to a queue for its next attempt.
 local function report(task, result)
-  local refused = refusal(task, result)
+  local refused = refusal_reason(task, result)
   if refused then
     return { refused, task.status or '' }
   end

@@ -19,9 +19,9 @@ local Status = require 'lib.status'
 local Time = require 'lib.time'
 local Watches = require 'lib.watches'
 
--- `bytes_left` limits the bytes of large values; without it, the reply has no hashes.
+-- `reply_bytes_left` limits the bytes of large values; without it, the reply has no hashes.
 local agent = { lease = KEYS[8], in_flight = KEYS[9], name = ARGV[3], boot = ARGV[4] }
-local bytes_left = tonumber(ARGV[5])
+local reply_bytes_left = tonumber(ARGV[5])
 local FIELDS = { 'status', 'attempt', 'agent', 'boot', 'expiresAt', 'watches', unpack(Hooks.fields.start) }
 local count = (#ARGV - 5) / 2
 local function request(n)
@@ -41,7 +41,7 @@ local function start(task, attempt)
     return 'STALE_ATTEMPT'
   elseif task.agent ~= agent.name or task.boot ~= agent.boot or not has_lease then
     return 'FENCED'
-  elseif bytes_left and bytes_left <= 0 then
+  elseif reply_bytes_left and reply_bytes_left <= 0 then
     return 'FULL'
   elseif task.status == 'RUNNING' then
     return 'SAME'
@@ -73,8 +73,8 @@ for n = 1, count do
   local hash = nil
   if answer == 'OK' or answer == 'SAME' then
     Hooks.started.task(task, agent.name)
-    hash = bytes_left and redis.call('HGETALL', task.key)
-    bytes_left = bytes_left and bytes_left - Hooks.started.grant(task, agent, hash)
+    hash = reply_bytes_left and redis.call('HGETALL', task.key)
+    reply_bytes_left = reply_bytes_left and reply_bytes_left - Hooks.started.grant(task, agent, hash)
   end
   answers[n] = { answer, hash or {} }
   any_started = any_started or answer == 'OK'

@@ -1,13 +1,13 @@
 -- take: moves messages from a queue to its consumer's messages in flight, and gives each an id.
--- Returns id, body, ... oldest first. A message that a blocking move left in `moving` is the oldest.
+-- Returns id, body, ... oldest first. A message that a blocking move left in `staging_list` is the oldest.
 
-local queue, moving, in_flight = KEYS[8], KEYS[9], KEYS[10]
-local wanted = #ARGV - 2
+local queue, staging_list, in_flight = KEYS[8], KEYS[9], KEYS[10]
+local limit = #ARGV - 2
 local function new_id(n) return ARGV[2 + n] end
 
 local taken = {}
-for n = 1, wanted do
-  local body = redis.call('RPOP', moving) or redis.call('RPOP', queue)
+for n = 1, limit do
+  local body = redis.call('RPOP', staging_list) or redis.call('RPOP', queue)
   if not body then
     break
   end

@@ -184,5 +184,5 @@ def _running(trial: CheckRun, task: JournaledTask) -> Expectation:
     return Expectation("2", look, "pgrep -af 'sleep 15'")
 
 
-SOURCE = SourceRef("stage1_mvp/agent/safety/fence.py", "Fence._watch")
+SOURCE = SourceRef("stage1_mvp/agent/safety/fence.py", "Fence._wait_for_exit_or_deadline")
 STEP = Step("exam", check, show, (SOURCE,), ALL)

@@ -59,7 +59,7 @@ class KillResult:
 
 
 @dataclass(frozen=True, slots=True)
-class _WatchResult:
+class _AgentState:
     """Why the fence has stopped watching an agent."""
 
     exit_code: int | None
@@ -114,7 +114,7 @@ class Fence:
             in_agent = self._agent_pid == 0
             if in_agent:
                 return link
-            agent = self._watch(link)
+            agent = self._wait_for_exit_or_deadline(link)
             # An agent that is still alive has missed its deadline. It is killed first, and then all its tasks.
             known_children = {self._agent_pid} if agent.is_alive else set()
             proof = kill_descendants(known_children)
@@ -185,7 +185,7 @@ class Fence:
         os.close(self._signal_writer)
         return agent_end
 
-    def _watch(self, link: socket.socket) -> _WatchResult:
+    def _wait_for_exit_or_deadline(self, link: socket.socket) -> _AgentState:
         """Wait until the agent dies or misses its deadline."""
         deadline = math.inf
         while True:
@@ -196,15 +196,15 @@ class Fence:
                 message = link.recv(MAX_MESSAGE_BYTES)
                 if not message:
                     # The socket is closed, so the agent has exited or was killed.
-                    return _WatchResult(self._wait_for_agent(), "the agent died")
+                    return _AgentState(self._wait_for_agent(), "the agent died")
                 if len(message) == DEADLINE_MESSAGE.size:
                     (deadline,) = DEADLINE_MESSAGE.unpack(message)  # later with each renewal of the lease
                 else:
                     self._boot_id = message.decode()
             elif time.monotonic() >= deadline:
-                return _WatchResult(None, "the agent let its lease run out")
+                return _AgentState(None, "the agent let its lease run out")
             elif (exit_code := self._reap_children()) is not None:
-                return _WatchResult(exit_code, "the agent died")
+                return _AgentState(exit_code, "the agent died")
 
     def _forward_signals(self) -> None:
         """Send the received stop signals to the agent. After such a signal, the agent is not started again."""

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from common.contracts import Report
 from common.domain.attempt import FinishedAttempt
-from common.executors.containment.orphans import kill_marked
+from common.executors.containment.orphans import kill_by_environment
 from common.executors.containment.stale_groups import kill_recorded_groups, record_groups
 from common.executors.directory import ShortPathLink, lock_directory, remove_directory
 from common.process.service import Service
@@ -82,7 +82,7 @@ class WorkDirectory:
                 continue
             # Find the processes in two ways: by the recorded cgroups, and by the boot id in their environment.
             kill_recorded_groups(directory)
-            kill_marked({"DTS_BOOT": directory.name}, except_pid=os.getpid())
+            kill_by_environment({"DTS_BOOT": directory.name}, except_pid=os.getpid())
             # A directory with a long path also has a short symbolic link in the temporary directory.
             ShortPathLink(directory.absolute()).remove()
             remove_directory(directory)

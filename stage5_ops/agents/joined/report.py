@@ -56,13 +56,13 @@ class GatewayReport:
             self._send_logs(_merged(chunk for chunk in chunks if not chunk.tail))
             self._send_tails([chunk for chunk in chunks if chunk.tail])
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+    def finished(self, results: Sequence[FinishedAttempt]) -> None:
         """Long output is sent before its result, because the server takes output only while an attempt runs."""
-        if not ends:
+        if not results:
             return
         self._client.backoff.check()
         with contextlib.suppress(Revoked):
-            for batch in _batches(map(self._with_short_log, ends), self._largest):
+            for batch in _batches(map(self._with_short_log, results), self._largest):
                 self._send_results(batch)
 
     def _with_short_log(self, finished: FinishedAttempt) -> End:

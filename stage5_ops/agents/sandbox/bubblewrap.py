@@ -95,7 +95,7 @@ class Bubblewrap:
         with ExitStack() as files:
             try:
                 mounts = self.mounts(command.user, command.paths)
-                if command.own_cwd and not mounts.has(command.cwd):
+                if command.has_custom_cwd and not mounts.has(command.cwd):
                     advice = "Leave `cwd` out, or add the directory to DTS_SANDBOX_SHOW on the agent"
                     return failure(Reason.SPAWN_ERROR, f"cwd: the sandbox does not show {command.cwd!r}. {advice}")
                 options, status = (files.enter_context(private_file()) for _ in range(2))
@@ -154,10 +154,10 @@ class Bubblewrap:
             # bwrap starts outside. With LD_PRELOAD, the task's variables would run its code there.
             env=command.mark,
             cwd="/",
-            own_cwd=False,
+            has_custom_cwd=False,
             descriptors=(*command.descriptors, options, status),
             sandbox=None,
-            only_waits=True,
+            main_process_only_waits=True,
         )
 
 

@@ -35,9 +35,9 @@ class ValuesReport:
     def returned(self, attempts: Sequence[Task | Attempt]) -> None:
         self._report.returned(attempts)
 
-    def finished(self, ends: Sequence[FinishedAttempt]) -> None:
+    def finished(self, results: Sequence[FinishedAttempt]) -> None:
         self._report.finished(
-            [self._small(finished) if finished.result.returned_json else finished for finished in ends]
+            [self._small(finished) if finished.result.returned_json else finished for finished in results]
         )
 
     def _small(self, finished: FinishedAttempt) -> FinishedAttempt:

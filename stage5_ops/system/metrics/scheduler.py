@@ -12,12 +12,14 @@ from common.process.service import Service
 class LeaderMetrics:
     """The metrics of one scheduler. They continue through all its terms."""
 
-    def __init__(self, own: CollectorRegistry) -> None:
-        self.leading = Gauge("dts_scheduler_leading", "1 if this scheduler leads, otherwise 0.", registry=own)
-        self.epoch = Gauge("dts_scheduler_epoch", "Epoch of its last term; 0 before the first.", registry=own)
-        self.terms = Counter("dts_scheduler_terms", "How many times this scheduler became the leader.", registry=own)
-        self.agents = Gauge("dts_scheduler_agents", "Live agents, reported by the leader.", registry=own)
-        self.slots = Gauge("dts_scheduler_slots", "Slots of all live agents.", registry=own)
+    def __init__(self, collectors: CollectorRegistry) -> None:
+        self.leading = Gauge("dts_scheduler_leading", "1 if this scheduler leads, otherwise 0.", registry=collectors)
+        self.epoch = Gauge("dts_scheduler_epoch", "Epoch of its last term; 0 before the first.", registry=collectors)
+        self.terms = Counter(
+            "dts_scheduler_terms", "How many times this scheduler became the leader.", registry=collectors
+        )
+        self.agents = Gauge("dts_scheduler_agents", "Live agents, reported by the leader.", registry=collectors)
+        self.slots = Gauge("dts_scheduler_slots", "Slots of all live agents.", registry=collectors)
 
     def of_term(self, term: Term, agents: Callable[[], Sequence[Candidate]]) -> Service:
         """Return a service that updates the metrics during one term."""

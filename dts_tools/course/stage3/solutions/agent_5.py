@@ -33,9 +33,8 @@ report_count = 0
 
 def send(topic: str, **message: Any) -> None:
     """Send a message. Those with the same key stay in order."""
-    producer.send(
-        topic, json.dumps({"schema": 1, "agent": agent_id, "boot": boot, **message}).encode(), agent_id.encode()
-    ).get(10)
+    value = json.dumps({"schema": 1, "agent": agent_id, "boot": boot, **message})
+    producer.send(topic, value.encode(), agent_id.encode()).get(10)
 
 
 def renew() -> None:

@@ -23,7 +23,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
 from common.executors.containment.escapes import abandoned_processes
-from common.executors.containment.orphans import kill_marked
+from common.executors.containment.orphans import kill_by_environment
 from common.executors.containment.stale_groups import AGENT_CGROUP, BOOT_CGROUP_PREFIX, kill_groups
 from stage1_mvp.agent.safety.fence import KillResult
 from stage5_ops.agents.unreachable.agent.container import has_ended, own_lock
@@ -149,7 +149,7 @@ class BootRecords:
             # A search in /proc misses processes that have changed their environment.
             return ""
         kill_groups(groups)
-        kill_marked({"DTS_BOOT": boot}, except_pid=os.getpid())
+        kill_by_environment({"DTS_BOOT": boot}, except_pid=os.getpid())
         if abandoned := abandoned_processes(began):
             log.warning(
                 "processes of an earlier boot's tasks, like containers, may still run: pid %s. "

@@ -20,7 +20,7 @@ from common.domain.errors import Unavailable
 from common.domain.result import Reason, Result
 from common.domain.status import Answer
 from common.domain.task import TaskSpec
-from common.executors.containment.orphans import kill_marked
+from common.executors.containment.orphans import kill_by_environment
 from common.features.stage5.run_limit import TO_FILL_NEEDS, TO_START
 from common.process.service import Service, next_tick
 from stage1_mvp.agent.process import AgentProcess
@@ -233,7 +233,7 @@ def _kill(attempts: Iterable[RunningAttempt]) -> None:
             "TASK_ID": running.task.task_id,
             "TASK_ATTEMPT": str(running.task.attempt),
         }
-        kill_marked(mark, except_pid=os.getpid())
+        kill_by_environment(mark, except_pid=os.getpid())
 
 
 def run_limit(spec: TaskSpec, grace: float) -> float:
