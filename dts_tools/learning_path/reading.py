@@ -10,7 +10,6 @@ from pathlib import Path
 from dts_tools.demo.engine.texts import Texts, load
 from dts_tools.lab.stages import stage
 from dts_tools.learning_path.directions import SOURCE_ROOT
-from dts_tools.learning_path.names import undefined_names
 from dts_tools.learning_path.source import Excerpt, Place, cut
 
 DATA = "dts_tools.learning_path.excerpts"
@@ -19,7 +18,7 @@ SCRIPTS = f"{DATA}.scripts"
 LIBRARY = "common/"
 
 Legend = Mapping[str, str]
-"""The explanation of each name that some excerpts use without defining it."""
+"""Notes on names or signs in some excerpts, by name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,40 +92,21 @@ class ReadingGuide:
         return list(dict.fromkeys(excerpt.file for excerpt in excerpts))
 
 
-class _Legends:
-    """Makes the legends of one guide. A name that means the same everywhere is explained only the first time."""
-
-    def __init__(self, texts: Texts) -> None:
-        self._texts = texts
-        self._explained: set[str] = set()
-
-    def of(self, section: str, *sides: Sequence[Excerpt]) -> Legend:
-        """Return the legend for the excerpts of a section, like "1.queue". Names without a text are left out."""
-        legend = {}
-        for name in (name for excerpts in sides for name in undefined_names(excerpts)):
-            if own := self._texts.get(f"{section}.{name}"):
-                legend[name] = own
-            elif name not in self._explained and (shared := self._texts.get(f"shared.{name}")):
-                legend[name] = shared
-                self._explained.add(name)
-        return legend
-
-
 def reading_guide(number: int, language: str) -> ReadingGuide:
     """Return the guide to a stage, with excerpts from the installed source. Raises ExcerptError."""
     texts = load(DATA, language)
-    legends = _Legends(load(NAMES, language))
+    notes = load(NAMES, language)
     places = tomllib.loads((files(DATA) / "places.toml").read_text(encoding="utf-8"))
     excerpts = _cut_all(places["interface"][str(number)])
     section = f"{number}.interface"
-    interface = Interface(texts("interface"), texts(section), excerpts, legends.of(section, excerpts))
+    interface = Interface(texts("interface"), texts(section), excerpts, _entries(notes, section))
     comparisons = []
     for name, sides in places[str(number)].items():
         section = f"{number}.{name}"
         solution = _cut_all(sides["solution"])
         real = _cut_all(sides["real"])
         title, problem, remedy = (texts(f"{section}.{part}") for part in ("title", "problem", "remedy"))
-        names = legends.of(section, solution, real)
+        names = _entries(notes, section)
         comparisons.append(Comparison(name, title, problem, remedy, solution, real, names))
     readme = SOURCE_ROOT / stage(str(number)).package / ("README.md" if language == "en" else f"README.{language}.md")
     return ReadingGuide(
@@ -134,7 +114,7 @@ def reading_guide(number: int, language: str) -> ReadingGuide:
         interface,
         texts(f"{number}.introduction"),
         tuple(comparisons),
-        _script(number, places["script"][str(number)], load(SCRIPTS, language), legends),
+        _script(number, places["script"][str(number)], load(SCRIPTS, language), notes),
         solution_heading=texts("solution"),
         real_heading=texts("real"),
         names_heading=texts("names"),
@@ -142,18 +122,16 @@ def reading_guide(number: int, language: str) -> ReadingGuide:
     )
 
 
-def _script(number: int, places: Mapping[str, Sequence[Mapping[str, str]]], texts: Texts, legends: _Legends) -> Script:
+def _script(number: int, places: Mapping[str, Sequence[Mapping[str, str]]], texts: Texts, notes: Texts) -> Script:
     passages = tuple(Passage(name, texts(f"{number}.{name}"), _cut_all(lines)) for name, lines in places.items())
-    excerpts = [excerpt for passage in passages for excerpt in passage.excerpts]
-    lua = [excerpt for excerpt in excerpts if excerpt.file.endswith(".lua")]
-    python = [excerpt for excerpt in excerpts if excerpt not in lua]
+    lua = [excerpt for passage in passages for excerpt in passage.excerpts if excerpt.file.endswith(".lua")]
     return Script(
         texts(f"{number}.title"),
         texts(f"{number}.introduction"),
         texts("notation_heading"),
         _notation(lua, texts),
         passages,
-        legends.of(f"{number}.script", python, lua),
+        _entries(notes, f"{number}.script"),
     )
 
 
@@ -161,8 +139,13 @@ def _notation(lua: Sequence[Excerpt], texts: Texts) -> Legend:
     """Return the explanations of the words and signs of Lua that occur in these excerpts."""
     # Of a comment, only its sign counts.
     code = re.sub("--.*", "--", "\n".join(excerpt.code for excerpt in lua))
-    signs = {name.removeprefix("notation."): text for name, text in texts.items() if name.startswith("notation.")}
-    return {sign.strip(): text for sign, text in signs.items() if sign in code}
+    return {sign.strip(): text for sign, text in _entries(texts, "notation").items() if sign in code}
+
+
+def _entries(texts: Texts, section: str) -> Legend:
+    """Return the texts of a section, like "1.queue", by their keys within it."""
+    prefix = f"{section}."
+    return {key.removeprefix(prefix): text for key, text in texts.items() if key.startswith(prefix)}
 
 
 def _cut_all(places: Sequence[Mapping[str, str]]) -> tuple[Excerpt, ...]:

@@ -41,15 +41,10 @@ class Excerpt:
         return f"{self.file}:{self.first}" + (f"-{self.last}" if self.last > self.first else "")
 
 
-def read_source(file: str) -> str:
-    """Return the text of a file of dts, whose path is relative to SOURCE_ROOT. Raises OSError."""
-    return (SOURCE_ROOT / file).read_text(encoding="utf-8")
-
-
 def cut(place: Place) -> Excerpt:
     """Read the lines of an excerpt from its file. Raises ExcerptError."""
     try:
-        lines = read_source(place.file).split("\n")
+        lines = (SOURCE_ROOT / place.file).read_text(encoding="utf-8").split("\n")
         spans = _spans(place, lines)
     except (OSError, UnicodeError, SyntaxError) as error:
         raise ExcerptError(f"can't read {place.file}: {error}") from error

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from common.store.core import CoreStore
 from dts_tools.cli.root import root
 from dts_tools.demo.engine.texts import LANGUAGES, load
-from dts_tools.learning_path.reading import NAMES, SCRIPTS, reading_guide
+from dts_tools.learning_path.reading import SCRIPTS, reading_guide
 from dts_tools.learning_path.source import Excerpt
 from tests.support.doc_pages import ROOT
 
@@ -120,11 +120,10 @@ def _texts_with_their_code(stage: int, language: str) -> Iterator[tuple[str, Seq
     sections += [([script.title, script.introduction, *script.notation.values()], script.names, tuple(script.excerpts))]
     sections += [([passage.text], {}, passage.excerpts) for passage in script.passages]
     everything = [excerpt for _, _, excerpts in sections for excerpt in excerpts]
-    shared = {text for name, text in load(NAMES, language).items() if name.startswith("shared.")}
     yield guide.introduction, everything
     for texts, legend, excerpts in sections:
         for text in (*texts, *legend.values()):
-            yield text, everything if text in shared else excerpts
+            yield text, excerpts
 
 
 def _names_not_shown(text: str, excerpts: Sequence[Excerpt]) -> list[str]:

@@ -3,6 +3,7 @@
 import json
 import re
 import tomllib
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,6 @@ from dts_tools.cli.root import root
 from dts_tools.course.course import lessons, solutions_of
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from dts_tools.learning_path.layout import DIVIDER, WIDE, guide_lines
-from dts_tools.learning_path.names import undefined_names
 from dts_tools.learning_path.reading import DATA, NAMES, reading_guide
 from dts_tools.learning_path.source import ExcerptError, Place, cut
 from tests.support.doc_pages import ROOT
@@ -21,6 +21,8 @@ from tests.support.doc_pages import ROOT
 pytestmark = pytest.mark.long
 
 MOST_LINES = 25
+MOST_NOTES = 15
+NOTES_FOLDER = ROOT / "dts_tools/learning_path/excerpts/names"
 STAGES = range(1, 6)
 PYTHON = """\
 class Agent:
@@ -198,50 +200,37 @@ def test_read_prints_a_whole_script(name: str) -> None:
     assert CliRunner().invoke(root, ["read", name]).stdout == (ROOT / f"common/store/scripts/{name}.lua").read_text()
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("stage", STAGES)
-def test_each_name_that_an_excerpt_does_not_define_is_explained(stage: int, language: str) -> None:
-    guide = reading_guide(stage, language)
-    shared = {text for name, text in load(NAMES, language).items() if name.startswith("shared.")}
-    sections = [("interface", [guide.interface.excerpts], guide.interface.names)]
-    sections += [(pair.id, [pair.solution, pair.real], pair.names) for pair in guide.comparisons]
-    sections.append(("script", [tuple(guide.script.excerpts)], guide.script.names))
-    known: set[str] = set()
-    unexplained = []
-    for section, sides, legend in sections:
-        known |= {name for name, text in legend.items() if text in shared}
-        used = [name for excerpts in sides for name in undefined_names(excerpts)]
-        unexplained += [f"{stage}.{section}.{name}" for name in used if name not in {*legend, *known}]
-    assert unexplained == [], f"explain them in {NAMES}"
+def test_a_stage_needs_few_notes_on_names(stage: int) -> None:
+    notes = [key for key, _ in load(NAMES, "en").items() if key.startswith(f"{stage}.")]
+    assert len(notes) <= MOST_NOTES, "rename what a note only translates"
 
 
-@pytest.mark.parametrize("language", LANGUAGES)
-def test_no_explanation_of_a_name_is_left_over(language: str) -> None:
+def test_each_note_is_shown_below_code_that_has_its_name() -> None:
     shown = set()
     for stage in STAGES:
-        guide = reading_guide(stage, language)
-        legends = {"interface": guide.interface.names} | {pair.id: pair.names for pair in guide.comparisons}
-        legends["script"] = guide.script.names
-        for section, legend in legends.items():
-            shown |= {f"{place}.{name}" for name in legend for place in ("shared", f"{stage}.{section}")}
-    assert [name for name, _ in load(NAMES, language).items() if name not in shown] == []
+        guide = reading_guide(stage, "en")
+        sections = [("interface", guide.interface.names, guide.interface.excerpts)]
+        sections += [(pair.id, pair.names, pair.solution + pair.real) for pair in guide.comparisons]
+        sections.append(("script", guide.script.names, tuple(guide.script.excerpts)))
+        for section, legend, excerpts in sections:
+            words = {word for excerpt in excerpts for word in re.findall(r"\w+", excerpt.code)}
+            shown |= {f"{stage}.{section}.{name}" for name in legend if name in words}
+    assert [key for key, _ in load(NAMES, "en").items() if key not in shown] == []
 
 
-@pytest.mark.parametrize(
-    ("place", "names"),
-    [
-        (Place("common/store/scripts/take.lua", first="local taken", last="local id"), "wanted moving queue new_id"),
-        (Place("common/store/scripts/submit.lua", "request"), "next_argument NewTask"),
-        (Place("common/rpc/providers.py", "register_provider"), "Registry Info Registration provider_group SCHEME"),
-        (Place("stage5_ops/system/metrics/agent.py", "MeteredReport.finished"), "FinishedAttempt _report _metrics"),
-    ],
-)
-def test_undefined_names_are_found_in_lua_and_python(place: Place, names: str) -> None:
-    assert undefined_names([cut(place)]) == names.split()
+def test_both_languages_have_the_same_notes() -> None:
+    english = tomllib.loads((NOTES_FOLDER / "en.toml").read_text())
+    chinese = tomllib.loads((NOTES_FOLDER / "zh-CN.toml").read_text())
+    assert _note_keys(chinese) == _note_keys(english)
+
+
+def _note_keys(stages: Mapping[str, Mapping[str, Mapping[str, str]]]) -> list[tuple[str, str, list[str]]]:
+    return [(stage, section, list(notes)) for stage in stages for section, notes in stages[stage].items()]
 
 
 def test_the_terminal_and_the_site_explain_the_names_and_say_where_to_stop() -> None:
     document = json.loads(CliRunner().invoke(root, ["read", "1", "--lang", "en", "--json"]).stdout)
     for text in (CliRunner().invoke(root, ["read", "1", "--lang", "en"]).stdout, document["text"]):
-        assert "how many messages the agent asks for" in text
+        assert "the hash of messages that were taken and not yet acknowledged" in text
         assert "`common` is a library" in text
