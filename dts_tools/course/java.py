@@ -36,15 +36,15 @@ def command_of(role: str) -> str:
 
 
 def solutions(stage: int) -> Mapping[str, Path]:
-    """Return our Java programs for a whole stage, by role. Later stages have none."""
+    """Return our Java programs for a whole stage, by role. Stage 5 has none."""
     return {path.stem.lower(): path for path in sorted(_COURSE.glob(f"stage{stage}/solutions/java/*.java"))}
 
 
 def write_solution(stage: int, folder: Path) -> None:
-    """Write the solved project of stage 1 or 2 into an empty folder. `java_build.build` makes its jar."""
-    programs = solutions(stage)
-    if not programs:
+    """Write the project as it is at the end of a stage into an empty folder. `java_build.build` makes its jar."""
+    if not solutions(stage):
         raise ValueError(f"stage {stage} has no solution in Java")
+    programs = {role: path for earlier in range(1, stage + 1) for role, path in solutions(earlier).items()}
     begin("java", folder)
     for role, path in programs.items():
         shutil.copyfile(path, folder / source_of(role))

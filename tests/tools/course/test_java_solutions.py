@@ -1,8 +1,9 @@
-"""Our solutions in Java pass all steps of stages 1 and 2."""
+"""Our solutions in Java pass all steps of stages 1 to 4."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +19,8 @@ from tests.tools.course.parallel import PLAYED, assert_verdict, run_in_parallel
 
 pytestmark = [*PLAYED, pytest.mark.needs("java", "javac", "mvn")]
 
-STEPS = [str(step) for stage in (1, 2) for step in lessons(stage)]
+PROJECT_OF_STAGE = {1: 1, 2: 2, 3: 4, 4: 4}
+"""Stage 4 changes no program of stage 3, so one build serves both."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +32,7 @@ class JavaCheck:
 
     @property
     def server_kinds(self) -> Sequence[str]:
-        return lesson(self.number).servers
+        return lesson(self.number).servers_for(StudentFolder(self.project).commands())
 
     def run(self, servers: Servers, _: Path) -> StepResult:
         commands = StudentFolder(self.project).commands()
@@ -38,18 +40,25 @@ class JavaCheck:
 
 
 @pytest.fixture(scope="module")
-def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, Future[Any]]:
+def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Callable[[int], Mapping[str, Future[Any]]]:
+    """Gives the results of a stage's steps. All of them are checked during the first test of that stage."""
     require("java", "javac", "mvn")
-    found = {}
-    for stage in (1, 2):
+
+    @cache
+    def built(stage: int) -> Path:
         project = tmp_path_factory.mktemp(f"java-{stage}")
         java.write_solution(stage, project)
         java_build.build(project / java.JAR)
-        results = run_in_parallel([JavaCheck(str(step), project) for step in lessons(stage)])
-        found |= {job.number: result for job, result in results.items()}
-    return found
+        return project
+
+    @cache
+    def checked(stage: int) -> Mapping[str, Future[Any]]:
+        results = run_in_parallel([JavaCheck(str(step), built(PROJECT_OF_STAGE[stage])) for step in lessons(stage)])
+        return {job.number: result for job, result in results.items()}
+
+    return checked
 
 
-@pytest.mark.parametrize("number", STEPS)
-def test_the_solution_in_java_passes(verdicts: Mapping[str, Future[Any]], number: str) -> None:
-    assert_verdict(verdicts[number].result())
+@pytest.mark.parametrize("number", [str(step) for stage in PROJECT_OF_STAGE for step in lessons(stage)])
+def test_the_solution_in_java_passes(verdicts: Callable[[int], Mapping[str, Future[Any]]], number: str) -> None:
+    assert_verdict(verdicts(lesson(number).stage)[number].result())

@@ -8,6 +8,8 @@
 
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
+    <!-- Spring needs the names of parameters, for example for @PathVariable. -->
+    <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
@@ -29,7 +31,7 @@
       <groupId>org.apache.curator</groupId>
       <artifactId>curator-recipes</artifactId>
       <version>5.9.0</version>
-      <!-- The course does not need these, and they would make the jar much larger. -->
+      <!-- The course does not need these. -->
       <exclusions>
         <exclusion>
           <groupId>io.netty</groupId>
@@ -46,14 +48,38 @@
       </exclusions>
     </dependency>
 
-    <!-- Stage 3: add org.apache.kafka:kafka-clients. -->
-    <!-- Stage 4: add org.springframework.boot:spring-boot-starter-webmvc, or give the API a project of its own. -->
+    <!-- Stage 3: kafka-clients, without its libraries for compression. -->
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-clients</artifactId>
+      <version>4.4.0</version>
+      <exclusions>
+        <exclusion>
+          <groupId>*</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+
+    <!-- Stage 4: Spring Boot for the API. -->
+    <dependency>
+      <groupId>org.springframework.boot</groupId>
+      <artifactId>spring-boot-starter-webmvc</artifactId>
+      <version>4.2.0</version>
+      <exclusions>
+        <exclusion>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-starter-logging</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+
     <!-- Stage 5: add io.micrometer:micrometer-registry-prometheus. -->
 
-    <!-- Turns off the logs of the libraries, so that a check shows your own output. slf4j-simple turns them on. -->
+    <!-- Prints the logs of the libraries. src/main/resources/simplelogger.properties says which ones. -->
     <dependency>
       <groupId>org.slf4j</groupId>
-      <artifactId>slf4j-nop</artifactId>
+      <artifactId>slf4j-simple</artifactId>
       <version>2.0.20</version>
     </dependency>
     <dependency>
@@ -64,6 +90,7 @@
   </dependencies>
 
   <build>
+    <finalName>course</finalName>
     <plugins>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
@@ -77,22 +104,31 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.6.1</version>
       </plugin>
+      <!-- The jar has only your classes. Its manifest names the libraries in target/lib. -->
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
         <version>3.5.1</version>
+        <configuration>
+          <archive>
+            <manifest>
+              <addClasspath>true</addClasspath>
+              <classpathPrefix>lib/</classpathPrefix>
+            </manifest>
+          </archive>
+        </configuration>
       </plugin>
-      <!-- Packs your classes and all libraries into one jar, which runs without Maven. -->
       <plugin>
-        <artifactId>maven-shade-plugin</artifactId>
-        <version>3.6.2</version>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.11.0</version>
         <executions>
           <execution>
+            <phase>prepare-package</phase>
             <goals>
-              <goal>shade</goal>
+              <goal>copy-dependencies</goal>
             </goals>
             <configuration>
-              <outputFile>${project.build.directory}/course.jar</outputFile>
-              <createDependencyReducedPom>false</createDependencyReducedPom>
+              <includeScope>runtime</includeScope>
+              <outputDirectory>${project.build.directory}/lib</outputDirectory>
             </configuration>
           </execution>
         </executions>
