@@ -7,6 +7,7 @@ from pathlib import Path
 from dts_tools.course import java
 from dts_tools.course.course import Lesson
 from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
+from dts_tools.course.java_project import check_starter
 from dts_tools.course.starters import translated
 
 
@@ -23,7 +24,7 @@ def copy_starters(lesson: Lesson, folder: StudentFolder, language: str = "en") -
     """Copy the starters of a step, with comments in this language. Raises BadFolder.
 
     A starter becomes the program of its role if the student has none. Otherwise it is written next to that program.
-    A starter in Python never becomes a program of a student who writes Java.
+    A student who writes Java gets the starter in Java.
     """
     try:
         commands = folder.commands()
@@ -49,12 +50,11 @@ def _copy(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str], 
 
 def _copy_java(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, str], language: str) -> CopiedStarter:
     starter = lesson.starters()[role].with_suffix(".java")
-    if not starter.is_file():
-        example = _copy_beside(lesson, role, lesson.starters()[role], folder, language)
-        return CopiedStarter("python", role, example.file)
     program = folder / java.source_of(role)
     # Only in a project that began with our starter is it known how a class is built and started.
     is_our_project = any(java.JAR in command for command in commands.values()) and program.parent.is_dir()
+    if is_our_project:
+        check_starter(lesson, starter, folder)
     is_wanted = role not in commands or commands[role].split()[-1] == program.stem
     if not is_our_project or not is_wanted or program.exists():
         return _copy_beside(lesson, role, starter, folder, language)

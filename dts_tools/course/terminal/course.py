@@ -14,6 +14,7 @@ from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import COMMANDS, BadFolder, StudentFolder
 from dts_tools.course.grading import StepResult, check
 from dts_tools.course.java import is_java
+from dts_tools.course.java_project import check_programs, missing_program
 from dts_tools.course.servers import Servers, private_servers
 from dts_tools.course.terminal.demonstration import DemonstrationPage
 from dts_tools.course.terminal.page import StepPage
@@ -201,14 +202,17 @@ class CourseSession:
     def _demand(self, lesson: Lesson, page: StepPage | None = None) -> None:
         """Print the assignment and raise BadFolder if learn.toml lacks a program that the step needs.
 
-        Raises NeedsLinux.
+        Also raises BadFolder if a Java project can't work in this step, and NeedsLinux.
         """
         lesson.check_platform()
         for role in sorted(lesson.step.roles - self.folder.commands().keys()):
             if page:
                 page.assignment()
                 page.invite()
+            if is_java(self.folder):
+                raise missing_program(lesson, role)
             raise BadFolder("missing", step=lesson, role=role)
+        check_programs(lesson, self.folder)
 
     def _verdict(self, lesson: Lesson, servers: Servers, page: StepPage | None = None) -> StepResult:
         """Check a step. A mistake is shown on `page` while the programs and servers still run."""

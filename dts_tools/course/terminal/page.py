@@ -2,6 +2,7 @@
 
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
 
 from rich.console import Console
 from rich.rule import Rule
@@ -10,7 +11,9 @@ from rich.text import Text
 
 from dts_tools.course import java
 from dts_tools.course.course import Lesson, lessons
+from dts_tools.course.folder import StudentFolder
 from dts_tools.course.grading import StepResult, headline
+from dts_tools.course.java_texts import texts_for_java
 from dts_tools.course.shell_commands import abridged, runnable, with_prompt
 from dts_tools.course.source import excerpt
 from dts_tools.course.trace import CHECK, KAFKA, REDIS, SHELL, ZOOKEEPER, Event
@@ -31,13 +34,13 @@ NARROWEST = 24
 class StepPage:
     """Prints one step in one language. It is also the audience of its check.
 
-    `in_java` says that the student's project is in Java.
+    `in_java` says that the student's project is in Java. By default, the project in the current directory decides.
     """
 
-    def __init__(self, console: Console, lesson: Lesson, language: str, *, in_java: bool = False) -> None:
+    def __init__(self, console: Console, lesson: Lesson, language: str, *, in_java: bool | None = None) -> None:
         self._console, self._lesson = console, lesson
-        self._in_java = in_java
-        self._texts = lesson.texts(language)
+        self._in_java = java.is_java(StudentFolder(Path.cwd())) if in_java is None else in_java
+        self._texts = texts_for_java(lesson, language) if self._in_java else lesson.texts(language)
         self._name = lesson.step.name
         self._confirmed: set[str] = set()
 
@@ -54,10 +57,9 @@ class StepPage:
             self._console.print()
         self._console.print(Text(self._texts("step.task"), style="bold"))
         self.prose(self._texts(f"{self._name}.write"))
-        if offer_starter and (starters := self._lesson.starters().values()):
-            has_java = self._in_java and all(path.with_suffix(".java").is_file() for path in starters)
+        if offer_starter and self._lesson.starters():
             self._console.print()
-            self.prose(self._texts("java.starter" if has_java else "starter.offer", number=self._lesson))
+            self.prose(self._texts("java.starter" if self._in_java else "starter.offer", number=self._lesson))
 
     def invite(self) -> None:
         """Print how to see the problem."""
@@ -147,13 +149,17 @@ class StepPage:
         )
         self._console.print()
         self.prose(self._texts(f"{self._name}.source"))
-        for place in self._lesson.step.source:
-            self._aside("source", str(excerpt(place) or place.path))
+        self._name_sources()
         self._aside("solution", f"dts learn {self._lesson} --solution")
 
     def prose(self, text: str, sign: tuple[str, str] = ("", ""), style: str = "") -> None:
         """Print paragraphs after a sign."""
         prose(self._console, text, sign, style)
+
+    def _name_sources(self) -> None:
+        """Print where dts does the same."""
+        for place in self._lesson.step.source:
+            self._aside("source", str(excerpt(place) or place.path))
 
     def _draw(self, verdict: StepResult) -> None:
         """Print the diagram. It comes before the mistake, which has to stay on a small screen."""

@@ -12,22 +12,25 @@ class SolutionPage(StepPage):
     """A step that a person solves has a text instead of programs."""
 
     def whole(self) -> None:
-        """Print our programs, then the code of dts that does the same."""
-        if self._has_programs():
-            has_java = self._in_java and self._announce_java()
+        """Print our programs, then the code of dts that does the same. A solution in Java only names that code."""
+        has_programs = self._has_programs()
+        if has_programs and self._announce_java():
+            self._java_programs()
+            return
+        if has_programs:
             for role, path in self._lesson.solution().items():
-                source = java.solutions(self._lesson.stage)[role] if has_java else path
-                self.code(source.name if has_java else f"{role}.py", source.read_text(encoding="utf-8"))
+                self.code(f"{role}.py", path.read_text(encoding="utf-8"))
         for found in filter(None, map(excerpt, self._lesson.step.source)):
             self.code(str(found), found.text)
 
     def diff(self) -> None:
-        """Print what this step changes in each of our programs."""
+        """Print what this step changes in each of our programs. In Java, print the whole programs."""
         if not self._has_programs():
             return
-        if self._in_java:
-            has_java = bool(java.solutions(self._lesson.stage))
-            self.prose(self._texts("java.diff" if has_java else "java.unsolved", number=self._lesson))
+        if self._announce_java():
+            self.prose(self._texts("java_solution.whole"))
+            self._java_programs()
+            return
         for role, (before, text) in changes(self._lesson).items():
             if text:
                 self.code(f"{role}.diff" if before else f"{role}.py", text)
@@ -38,14 +41,23 @@ class SolutionPage(StepPage):
     def save(self, parent: Path) -> None:
         """Write our programs into a new folder. Raises BadFolder."""
         if self._has_programs():
-            folder = save(self._lesson, parent, in_java=self._in_java and self._announce_java())
+            folder = save(self._lesson, parent, in_java=self._announce_java())
             self.prose(self._texts("solution.saved", folder=folder.name, number=self._lesson))
 
     def _announce_java(self) -> bool:
         """Print which solution a student who writes Java gets. Returns whether it is in Java."""
+        if not self._in_java:
+            return False
         has_java = bool(java.solutions(self._lesson.stage))
-        self.prose(self._texts("java.solved" if has_java else "java.unsolved", stage=self._lesson.stage))
+        self.prose(self._texts("java.solved" if has_java else "java_solution.none", stage=self._lesson.stage))
         return has_java
+
+    def _java_programs(self) -> None:
+        for role, path in java.solutions(self._lesson.stage).items():
+            if role in self._lesson.roles:
+                self.code(path.name, path.read_text(encoding="utf-8"))
+        self._console.print()
+        self._name_sources()
 
     def _has_programs(self) -> bool:
         """Print the title, and the text of a step without programs."""
