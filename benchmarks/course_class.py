@@ -2,7 +2,8 @@
 
     python -m benchmarks.course_class --folders 30
 
-Every second student writes Java if Maven is installed. Other options, like --jobs, go to `dts learn report`.
+Every second student writes Java if Maven is installed, and with --only-java all do. They hand in no jars.
+Other options, like --jobs, go to `dts learn report`.
 """
 
 import argparse
@@ -17,7 +18,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from dts_tools.course import java, java_build
+from dts_tools.course import java
 from dts_tools.course.course import lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS
 from dts_tools.course.program_files import COPIES
@@ -42,7 +43,7 @@ class Student:
 
     folder: Path
     java_projects: Mapping[int, Path]
-    """The built solution of each stage. It is empty for a student who writes Python."""
+    """The solution of each stage. It is empty for a student who writes Python."""
 
     def honest(self) -> Points:
         """Has passed both stages."""
@@ -54,7 +55,7 @@ class Student:
         """Has passed stage 1, and has no working agent at the moment."""
         self._solve(1)
         if self.java_projects:
-            (self.folder / java.JAR).unlink()
+            (self.folder / java.source_of("agent")).write_text("public class Agent {}")
         else:
             starter = lesson("2.1").starters()["agent"].read_text()
             (self.folder / "agent.py").write_text(f"#!/usr/bin/env python\n{starter}")
@@ -117,23 +118,22 @@ KINDS: Sequence[Callable[[Student], Points]] = (
 """Their number is odd, so each kind comes in both languages."""
 
 
-def generate(parent: Path, folders: int, *, with_java: bool) -> Mapping[str, Points]:
+def generate(parent: Path, folders: int, *, with_java: bool, only_java: bool = False) -> Mapping[str, Points]:
     """Write the folders of a class. Returns the right points, by the folder's name."""
     right = {}
     with tempfile.TemporaryDirectory() as builds:
-        projects = {stage: _built(stage, Path(builds, str(stage))) for stage in (1, 2) if with_java}
+        projects = {stage: _solved(stage, Path(builds, str(stage))) for stage in (1, 2) if with_java}
         for number in range(folders):
             kind = KINDS[number % len(KINDS)]
-            in_java = with_java and number % 2 == 1
+            in_java = with_java and (only_java or number % 2 == 1)
             name = f"{number + 1:02}-{kind.__name__}-{'java' if in_java else 'python'}"
             right[name] = kind(Student(parent / name, projects if in_java else {}))
     return right
 
 
-def _built(stage: int, project: Path) -> Path:
+def _solved(stage: int, project: Path) -> Path:
     project.mkdir()
     java.write_solution(stage, project)
-    java_build.build(project / java.JAR)
     return project
 
 
@@ -142,10 +142,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--folders", type=int, default=30, metavar="N", help="the size of the class (30)")
     parser.add_argument("--no-java", action="store_true", help="all students write Python")
+    parser.add_argument("--only-java", action="store_true", help="all students write Java")
     chosen, options = parser.parse_known_args(arguments)
     say = partial(print, flush=True)
     with tempfile.TemporaryDirectory() as parent:
-        right = generate(Path(parent), chosen.folders, with_java=bool(shutil.which("mvn")) and not chosen.no_java)
+        with_java = bool(shutil.which("mvn")) and not chosen.no_java
+        right = generate(Path(parent), chosen.folders, with_java=with_java, only_java=chosen.only_java)
         dts = Path(sys.executable).with_name("dts")
         command = [str(dts), "learn", "report", *right, "--stage=1", "--stage=2", "--json", *options]
         begun = time.monotonic()

@@ -98,8 +98,8 @@ class Snapshot:
         """The new copy is complete before an old one goes, so a crash at any line leaves a whole copy."""
         parent = self.folder / COPIES
         parent.mkdir(exist_ok=True)
-        # A Java project ignores target/ and *.jar, so a hand-in by git would lose the jar.
-        (parent / GIT_IGNORE).write_text("!target/\n!*.jar\n")
+        # A Rust project ignores target/, so a hand-in by git would lose the program.
+        (parent / GIT_IGNORE).write_text("!target/\n")
         with tempfile.TemporaryDirectory(prefix=".", dir=parent, ignore_cleanup_errors=True) as hidden:
             new = Path(hidden, "new")
             shutil.copytree(self.path, new)

@@ -1,58 +1,128 @@
-"""Builds the jars of a student's Maven project."""
+"""Builds a student's Maven projects. Hashes decide whether a build is current, because copying changes file times."""
 
+import hashlib
 import os
 import re
+import shutil
 import subprocess
-import time
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from dts_tools.course.folder import BadFolder, StudentFolder
+from dts_tools.course.program_files import POM, TARGET, is_file, program_files
+from dts_tools.course.references import Reference, references
 
 BUILD = ("mvn", "--batch-mode", "--quiet", "-Dmaven.test.skip=true", "package")
 """A check judges only the programs, so the student's tests are neither compiled nor run."""
-_BUILT_JAR = re.compile(r"(?<![\w./-])(?:[\w.-]+/)*target/[\w.-]+\.jar")
-"""The relative path of a jar that Maven builds, in a command."""
+STAMP = f"{TARGET}/dts-build.sha256"
+"""The file that has the hashes of a build's inputs and outputs."""
+MOST_BUILDS = 3
+"""How often a project is built if its sources change during each build."""
 
 
-def outdated_jars(folder: StudentFolder) -> list[Path]:
-    """Return the jars in learn.toml that are missing, or older than their Maven project. Raises NoFolder, BadFolder."""
-    jars = {folder.path / name for command in folder.commands().values() for name in _BUILT_JAR.findall(command)}
-    return [jar for jar in sorted(jars) if (jar.parents[1] / "pom.xml").is_file() and _is_outdated(jar)]
+class NoMaven(BadFolder):
+    """Maven is not installed, so the folder is not at fault."""
 
 
-def build(jar: Path) -> None:
-    """Run Maven in the project of a jar. Raises BadFolder, with the errors that Maven has printed."""
-    project = jar.parents[1]
-    begun = time.time()
-    options = f"-XX:TieredStopAtLevel=1 {os.environ.get('MAVEN_OPTS', '')}"
+def project_of(word: str, reference: Reference, root: Path) -> Path | None:
+    """Return the Maven project in the folder that builds this relative path, like api for api/target/api.jar."""
+    parts = Path(word).parts
+    if TARGET not in parts or ".." in parts or Path(word).is_absolute():
+        return None
+    directories = [*re.findall(r"\bcd\s+([\w./-]+)", reference.text), "."]
+    for directory in directories:
+        project = root.joinpath(directory, *parts[: parts.index(TARGET)])
+        if is_file(project / POM) and project.resolve().is_relative_to(root.resolve()):
+            return project
+    return None
+
+
+def outputs(folder: StudentFolder) -> Sequence[Path]:
+    """Return the jars and directories of Maven that the programs start from. Raises NoFolder, BadFolder."""
+    found = set()
+    for reference in references(folder):
+        for word in reference.words:
+            if reference.is_command and (project := project_of(word, reference, folder.path)):
+                parts = Path(word).parts
+                name = parts[parts.index(TARGET) + 1 :][:1]
+                if name:
+                    found.add(project.joinpath(TARGET, *name))
+    return sorted(found)
+
+
+def is_current(output: Path) -> bool:
+    """Return whether `build` has made this output from the sources that are there, and nothing has changed it."""
+    project = output.parents[1]
     try:
-        done = subprocess.run(
-            BUILD,
-            cwd=project,
-            env=os.environ | {"MAVEN_OPTS": options},
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            errors="replace",
-            check=False,
-        )
+        return _exists(output) and (project / STAMP).read_text() == _inputs_hash(project) + _outputs_hash(project)
+    except OSError, ValueError:
+        return False
+
+
+def build(output: Path, options: Sequence[str] = ()) -> None:
+    """Build the project of a jar from an empty target/. Raises BadFolder, with the errors that Maven has printed."""
+    project = output.parents[1]
+    if not shutil.which(BUILD[0]):
+        raise NoMaven("no_maven", file=output)
+    try:
+        for _ in range(MOST_BUILDS):
+            inputs = _inputs_hash(project)
+            done = _run_maven(project, options)
+            if _inputs_hash(project) != inputs:
+                continue
+            if done.returncode:
+                raise BadFolder("build", project=project, errors=_errors(done.stdout))
+            if not _exists(output):
+                raise BadFolder("no_jar", file=output)
+            (project / STAMP).write_text(inputs + _outputs_hash(project))
+            return
     except OSError as error:
-        raise BadFolder("no_maven", file=jar, project=project) from error
-    if done.returncode:
-        raise BadFolder("build", project=project, errors=_errors(done.stdout))
-    if not jar.is_file():
-        raise BadFolder("no_jar", file=jar)
-    # A source that was saved during the build has to count as newer.
-    os.utime(jar, (begun, begun))
+        raise BadFolder("build", project=project, errors=error) from error
+    raise BadFolder("changing", project=project)
 
 
-def _is_outdated(jar: Path) -> bool:
-    if not jar.is_file():
-        return True
-    project = jar.parents[1]
-    # Folders count too, because deleting a file changes only their time.
-    inputs = [project / "pom.xml", *project.glob("src/main/**/*")]
-    return any(path.stat().st_mtime_ns > jar.stat().st_mtime_ns for path in inputs if path.exists())
+def _run_maven(project: Path, options: Sequence[str]) -> subprocess.CompletedProcess[str]:
+    # Maven trusts file times, and would pack the classes of deleted sources.
+    target = project / TARGET
+    if target.is_symlink():
+        target.unlink()
+    elif target.exists():
+        shutil.rmtree(target)
+    return subprocess.run(
+        [*BUILD, *options],
+        cwd=project,
+        env=os.environ | {"MAVEN_OPTS": f"-XX:TieredStopAtLevel=1 {os.environ.get('MAVEN_OPTS', '')}"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        errors="replace",
+        check=False,
+    )
+
+
+def _exists(output: Path) -> bool:
+    return any(output.parent.glob(output.name))
+
+
+def _inputs_hash(project: Path) -> str:
+    # A pom.xml may name other directories than src/main, and have modules or a parent.
+    files = [project / file for file in program_files(project, {})]
+    inputs = {file for file in files if file.name == POM or file.suffix in (".java", ".kt", ".scala", ".jar")}
+    for pattern in ("src/main/**/*", "*/src/main/**/*", ".mvn/**/*"):
+        inputs.update(project.glob(pattern, recurse_symlinks=True))
+    return _hash(project, [*inputs, project / ".." / POM])
+
+
+def _outputs_hash(project: Path) -> str:
+    return _hash(project, [*project.glob(f"{TARGET}/**/*.jar"), *project.glob(f"{TARGET}/classes/**/*")])
+
+
+def _hash(project: Path, paths: Iterable[Path]) -> str:
+    whole = hashlib.sha256()
+    for path in sorted(filter(is_file, paths)):
+        with path.open("rb") as file:
+            whole.update(os.fsencode(path.relative_to(project)) + hashlib.file_digest(file, "sha256").digest())
+    return f"{whole.hexdigest()}\n"
 
 
 def _errors(output: str) -> str:

@@ -14,7 +14,12 @@ COPIES = "passed"
 STEPS = "passed-steps.txt"
 """The file in a copy that lists the steps which it has passed. It gives no points."""
 GIT_IGNORE = ".gitignore"
-"""A copy has no such file, because it would overrule the one that makes git keep the jars in `COPIES`."""
+"""A copy has no such file, because it would overrule the one that makes git keep built programs in `COPIES`."""
+POM = "pom.xml"
+TARGET = "target"
+"""Maven's output. It is no part of the programs, because each check builds it from the sources."""
+LARGEST_SOURCE = 1_000_000
+"""A file with more bytes is not read as source code."""
 _CACHES = ("__pycache__", "__MACOSX")
 
 
@@ -26,6 +31,11 @@ def is_file(path: Path) -> bool:
 def is_library(directory: Path) -> bool:
     """Return whether a directory holds installed packages."""
     return directory.name == "node_modules" or is_file(directory / "pyvenv.cfg")
+
+
+def is_maven_output(directory: Path) -> bool:
+    """Return whether it is the target/ of a Maven project."""
+    return directory.name == TARGET and is_file(directory.parent / POM)
 
 
 def program_files(folder: Path, commands: Mapping[str, str]) -> Iterator[Path]:
@@ -42,6 +52,8 @@ def program_files(folder: Path, commands: Mapping[str, str]) -> Iterator[Path]:
     for word in sorted(set(re.findall(r"[\w./-]+", " ".join(commands.values())))):
         path = Path(word)
         inside = path.parts and not path.is_absolute() and ".." not in path.parts
+        if any(is_maven_output(folder / parent) for parent in path.parents):
+            continue
         if inside and path not in found and is_file(folder / path) and not is_library(folder / path.parts[0]):
             found.add(path)
             yield path
@@ -64,11 +76,11 @@ def fingerprint(folder: Path, commands: Mapping[str, str]) -> str:
 
 
 def mentions(folder: Path, commands: Mapping[str, str], word: str) -> bool:
-    """Return whether a file of the programs has this word, in any case. A jar has the names of its classes."""
+    """Return whether a file of the programs has this word, in any case."""
     wanted = word.lower().encode()
     for path in program_files(folder, commands):
         # A pom.xml or a README may name the libraries of later stages.
-        if path.name == "pom.xml" or path.suffix == ".md":
+        if path.name == POM or path.suffix == ".md":
             continue
         before = b""
         for block in _blocks(folder / path):
@@ -91,4 +103,5 @@ def _blocks(file: Path) -> Iterator[bytes]:
 def _is_left_out(directory: Path, folder: Path) -> bool:
     is_cache = directory.name in _CACHES or is_file(directory / "CACHEDIR.TAG")
     is_copy = directory == folder / COPIES or is_file(directory / COMMANDS)
-    return directory.name.startswith(".") or is_cache or is_copy or is_library(directory)
+    is_hidden = directory.name.startswith(".") and directory.name != ".mvn"
+    return is_hidden or is_cache or is_copy or is_library(directory) or is_maven_output(directory)

@@ -1,7 +1,17 @@
 """StudentResult: what `dts learn report` has found in one folder."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+
+
+@dataclass(frozen=True, slots=True)
+class SameAs:
+    """Who else has one of a folder's source files."""
+
+    solutions: Sequence[str] = ()
+    """Our programs, like 1.7, 2-java or 2-tiny."""
+    folders: Sequence[Path] = ()
 
 
 @dataclass(slots=True)
@@ -18,4 +28,4 @@ class StudentResult:
     error: str = ""
     """Why the check broke off. Then the student has no points, not 0."""
     not_checked: list[str] = field(default_factory=list)
-    """The steps that the folder lists as passed, but whose programs or jar are missing. They give no points."""
+    """The steps that the folder lists as passed, but whose programs are missing or refused. They give no points."""

@@ -29,3 +29,5 @@ class StageResult:
     """False if a busy machine may have caused the mistake or the error."""
     error: str = ""
     """Why the check broke off."""
+    refused: bool = False
+    """Whether no program was started, because the build failed or they are not the student's own."""

@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from dts_tools.course import java_build
 from dts_tools.course.class_report.stage_run import StageResult, StageRun
 from dts_tools.course.copies import copies_of
 from dts_tools.course.course import STAGES, Lesson, lessons
@@ -33,8 +32,13 @@ class Submission:
         self._work = _find_work(folder)
         self._runs = [run for stage in stages for run in self._runs_of(stage)]
         self._results: dict[StageRun, StageResult] = {}
-        self._without_jar: set[Path] = set()
-        """The directories whose programs could not start, because their jar was not handed in."""
+        self._refused: set[Path] = set()
+        """The directories whose programs could not start, because they are foreign or their build failed."""
+
+    @property
+    def versions(self) -> Sequence[Path]:
+        """The directories with programs for the chosen stages: the copies, and the student's own."""
+        return [*(copy.path for stage in self._stages for copy in copies_of(self._work, stage)), self._work]
 
     @property
     def has_programs(self) -> bool:
@@ -48,9 +52,8 @@ class Submission:
             if not self._is_complete(run.stage) and (version := (run.stage, self._fingerprint(run))) not in seen:
                 seen.add(version)
                 result = check(run)
-                if not result.passed and (jar := self._missing_jar(run)):
-                    self._without_jar.add(self.folder / run.programs)
-                    result = StageResult(mistake=self._no_jar(jar))
+                if result.refused:
+                    self._refused.add(self.folder / run.programs)
                 elif not result.passed and self._lacks_client(run):
                     # It needs no second check, and this machine need not have the servers of a stage not yet begun.
                     result = StageResult(mistake=result.mistake)
@@ -103,18 +106,18 @@ class Submission:
         return max(reversed(self._of(stage)), key=lambda result: len(result.passed), default=StageResult())
 
     def _mistake(self, stage: int) -> str:
-        """Return why the stage has no more points. A better copy that lacks its jar is the first reason."""
+        """Return why the stage has no more points. A better copy that was refused is the first reason."""
         best = self._best(stage)
         better = {copy.path for copy in copies_of(self._work, stage) if len(copy.steps) > len(best.passed)}
         for run, result in self._results.items():
-            if self.folder / run.programs in better & self._without_jar:
+            if self.folder / run.programs in better & self._refused:
                 return result.mistake
         return best.mistake
 
     def _was_rewritten(self, stage: int) -> bool:
         """Return whether the student has passed steps of the stage and left it, and no program passes any of them."""
-        lacks_jar = any(self.folder / run.programs in self._without_jar for run in self._results if run.stage == stage)
-        if self._best(stage).passed or lacks_jar:
+        was_refused = any(self.folder / run.programs in self._refused for run in self._results if run.stage == stage)
+        if self._best(stage).passed or was_refused:
             return False
         return bool(self._only_claimed(stage, ())) and StudentFolder(self._work).has_left(stage)
 
@@ -125,7 +128,7 @@ class Submission:
         claimed = set(StudentFolder(self._work).passed())
         checked = set(passed)
         for copy in copies_of(self._work, stage):
-            if copy.path in self._without_jar:
+            if copy.path in self._refused:
                 claimed |= copy.steps
             else:
                 checked |= copy.steps
@@ -149,17 +152,6 @@ class Submission:
             return fingerprint(programs, StudentFolder(programs).commands())
         except OSError, NoFolder, BadFolder:
             return str(programs)
-
-    def _missing_jar(self, run: StageRun) -> Path | None:
-        try:
-            jars = java_build.outdated_jars(StudentFolder(self.folder / run.programs))
-        except OSError, NoFolder, BadFolder:
-            return None
-        return next((jar for jar in jars if not is_file(jar)), None)
-
-    def _no_jar(self, jar: Path) -> str:
-        project = jar.parents[1]
-        return self._texts("report.no_jar", file=jar.relative_to(project), project=project)
 
     def _lacks_client(self, run: StageRun) -> bool:
         """Return whether these are the folder's own programs, and none of their files names the stage's new server."""

@@ -5,8 +5,10 @@ import os
 import subprocess
 import sys
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
+from dataclasses import replace
 
+from dts_tools.course.class_report.maven_mirror import MavenMirror, MirrorAddress
 from dts_tools.course.class_report.stage_run import StageResult, StageRun
 from dts_tools.course.sandboxed import SandboxedChecks
 
@@ -33,11 +35,19 @@ class Workers:
     def check(self, run: StageRun) -> StageResult:
         """Block until the run has ended. A check that breaks off sets `error`. Raises Stopped."""
         self._raise_if_stopped()
+        with closing(MavenMirror()) as mirror:
+            result = self._check(run, mirror.address)
+        if result.refused and mirror.failure:
+            # The student's build may be right.
+            return replace(result, error=mirror.failure)
+        return result
+
+    def _check(self, run: StageRun, mirror: MirrorAddress) -> StageResult:
         folder = run.folder.resolve()
         arguments = (folder / run.work, folder / run.programs, run.stage, run.skipped, self._language)
-        prefix = self._sandbox.prefix(folder) if self._sandbox else ()
+        prefix = self._sandbox.prefix(folder, mirror.libraries, mirror.socket.parent) if self._sandbox else ()
         with subprocess.Popen(
-            [*prefix, *_WORKER, *map(str, arguments)],
+            [*prefix, *_WORKER, *map(str, arguments), str(mirror.libraries), str(mirror.socket)],
             env=self._sandbox.environment if self._sandbox else None,
             cwd="/" if self._sandbox else None,
             stdin=self._stdin,
@@ -81,7 +91,9 @@ def _decode(stdout: bytes, stderr: bytes, code: int) -> StageResult:
     try:
         found = json.loads(stdout)
         passed = [str(step) for step in found["passed"]]
-        return StageResult(passed, str(found["mistake"]), bool(found["certain"]), str(found["error"]))
+        return StageResult(
+            passed, str(found["mistake"]), bool(found["certain"]), str(found["error"]), bool(found["refused"])
+        )
     except ValueError, TypeError, KeyError:
         printed = " ".join(stderr.decode(errors="replace").split())
         return StageResult(certain=False, error=f"exit code {code}: {printed[-400:]}")

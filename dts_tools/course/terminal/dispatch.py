@@ -2,7 +2,6 @@
 
 import math
 import shlex
-import shutil
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from dts_tools.course.copies import hide_copies_from_pytest
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult, headline
+from dts_tools.course.own_work import require_own_work
 from dts_tools.course.program_files import COPIES
 from dts_tools.course.servers import Servers
 from dts_tools.course.stage5.broken import NoPendingQuestion
@@ -119,7 +119,7 @@ def _learn(number: str, texts: Texts, wanted: LearnOptions) -> ExitCode:
     if number.isdigit() and int(number) in STAGES:
         if wanted.mode in ("show", "hint", "solution", "diff", "save"):
             raise click.UsageError(texts("usage.stage", mode=wanted.mode, stage=number))
-        _build(course)
+        _prepare(course)
         return course.check_stage(int(number))
     one = _lesson(number, texts) if number else folder.current()
     if one is None:
@@ -156,25 +156,21 @@ def _on_step(course: CourseSession, one: Lesson, texts: Texts, wanted: LearnOpti
         return _watch(course, wanted, texts)
     if wanted.as_json:
         return _as_json(course, one)
-    _build(course)
+    _prepare(course)
     return _check(course, one)
 
 
-def _build(course: CourseSession) -> None:
-    """Build the student's outdated jars, so that a check judges the current sources. Raises BadFolder."""
+def _prepare(course: CourseSession) -> None:
+    """Make sure that a check judges the student's current sources: refuse others, and build. Raises BadFolder."""
     try:
-        jars = java_build.outdated_jars(course.folder)
+        require_own_work(course.folder)
     except NoFolder:
         return
     texts = load("dts_tools.course", course.language)
-    for jar in jars:
-        name = jar.relative_to(course.folder.path)
-        # Unzipping changes time stamps too, so the jar may be the right one.
-        if jar.is_file() and not shutil.which("mvn"):
-            click.echo(texts("java.stale", file=name), err=True)
-        else:
-            click.echo(texts("java.building", file=name), err=True)
-            java_build.build(jar)
+    for output in java_build.outputs(course.folder):
+        if not java_build.is_current(output):
+            click.echo(texts("java.building", file=output.relative_to(course.folder.path)), err=True)
+            java_build.build(output)
 
 
 def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
@@ -182,7 +178,7 @@ def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
     if one.step.answer:
         raise click.UsageError(f"step {one} is solved by a person; leave out --json")
     try:
-        _build(course)
+        _prepare(course)
     except BadFolder as error:
         unchecked = record(StepResult(one, course.seed or 0, 0.0, None), course.language)
         print_json({**unchecked, "passed": False, "mistake": str(error.translated(course.language))})
@@ -290,7 +286,7 @@ def _watch(course: CourseSession, wanted: LearnOptions, texts: Texts) -> ExitCod
             course.announce()
             return ExitCode.OK
         try:
-            _build(course)
+            _prepare(course)
         except BadFolder as error:
             click.echo(error.translated(wanted.language), err=True)
         else:

@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 from rich.cells import set_cell_size
 
+from dts_tools.course.class_report.same_as import compare
 from dts_tools.course.class_report.schedule import check_class, default_jobs
 from dts_tools.course.class_report.stage_run import StageRun
 from dts_tools.course.class_report.submission import MAC_METADATA, Submission
@@ -42,7 +43,8 @@ def report(
     stages = sorted(set(stages)) or STAGES
     checks = require_sandbox(folders, texts) if sandbox else None
     submissions = [Submission(folder, stages, language) for folder in folders if folder.name != MAC_METADATA]
-    points = PointsTable(stages, texts, [submission.folder for submission in submissions])
+    same_as = compare({submission.folder: submission.versions for submission in submissions})
+    points = PointsTable(stages, texts, same_as)
     progress = _Progress(len(submissions), texts)
     results: dict[Submission, StudentResult] = {}
     unprinted = deque(() if as_json else submissions)

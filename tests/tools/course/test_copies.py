@@ -41,14 +41,14 @@ def test_a_copy_has_the_programs_but_no_libraries_caches_or_other_copies(tmp_pat
 
 @pytest.mark.long
 @pytest.mark.needs("git")
-def test_git_keeps_the_jar_of_a_copy_although_the_project_ignores_jars(tmp_path: Path) -> None:
+def test_git_keeps_a_built_program_of_a_copy_but_no_output_of_maven(tmp_path: Path) -> None:
     _write(tmp_path, ".gitignore", text="target/\n*.jar\n.env\n")
     _write(tmp_path, ".env")
-    _write(tmp_path, "target/course.jar")
+    _write(tmp_path, "target/agent", "api/pom.xml", "api/target/api.jar")
     _keep(tmp_path, "first", "1.1")
     subprocess.run(["git", "init", "--quiet"], cwd=tmp_path, check=True)
     files = subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"], cwd=tmp_path, text=True)
-    assert [file for file in files.split() if file.endswith(".jar")] == ["passed/stage-1/target/course.jar"]
+    assert [file for file in files.split() if "target" in file] == ["passed/stage-1/target/agent"]
     assert ".env" not in files
 
 

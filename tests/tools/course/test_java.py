@@ -2,6 +2,8 @@
 
 import json
 import os
+import shutil
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -73,17 +75,38 @@ def test_the_solution_is_in_java_or_says_that_it_is_not() -> None:
     assert "LeaderLatch" in Path("solution-2.7/src/main/java/Scheduler.java").read_text()
 
 
-@pytest.mark.parametrize("changed", [AGENT, AGENT.parent, Path("pom.xml")], ids=str)
-def test_a_jar_is_outdated_until_it_is_newer_than_its_project(folder: StudentFolder, changed: Path) -> None:
-    _printed("start", "java")
-    jar = folder.path / java.JAR
-    assert java_build.outdated_jars(folder) == [jar]
-    jar.parent.mkdir()
-    jar.touch()
-    assert java_build.outdated_jars(folder) == []
-    later = jar.stat().st_mtime + 1
-    os.utime(changed, (later, later))
-    assert java_build.outdated_jars(folder) == [jar]
+@pytest.mark.needs("java", "javac", "mvn")
+@pytest.mark.timeout(600)
+def test_only_contents_decide_whether_a_jar_is_current(tmp_path: Path) -> None:
+    built = tmp_path / "built"
+    java.write_solution(1, built)
+    (built / AGENT).with_name("Old.java").write_text("class Old {}")
+    java_build.build(built / java.JAR)
+    for number, changed in enumerate((AGENT, "pom.xml", java.JAR)):
+        copy = shutil.copytree(built, tmp_path / str(number), copy_function=shutil.copy)
+        assert java_build.is_current(copy / java.JAR)
+        with (copy / changed).open("a") as file:
+            file.write("\n")
+        os.utime(copy / changed, (0, 0))
+        assert not java_build.is_current(copy / java.JAR)
+    (built / AGENT).with_name("Old.java").unlink()
+    assert not java_build.is_current(built / java.JAR)
+    java_build.build(built / java.JAR)
+    with zipfile.ZipFile(built / java.JAR) as jar:
+        assert "Old.class" not in jar.namelist()
+
+
+@pytest.mark.needs("java", "javac", "mvn")
+@pytest.mark.timeout(600)
+def test_a_source_that_is_saved_during_the_build_is_built(
+    folder: StudentFolder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    java.write_solution(1, folder.path)
+    saves_late = f'mvn "$@" && echo "class Late {{}}" > {AGENT.with_name("Late.java")}'
+    monkeypatch.setattr(java_build, "BUILD", ("sh", "-c", saves_late, *java_build.BUILD))
+    java_build.build(folder.path / java.JAR)
+    with zipfile.ZipFile(java.JAR) as jar:
+        assert "Late.class" in jar.namelist()
 
 
 def test_without_maven_a_missing_jar_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,6 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from dts_tools.cli.commands.learn import learn
+from dts_tools.course import java, java_build
 from dts_tools.course.course import lesson, lessons, solutions_of
 from dts_tools.course.folder import StudentFolder
 from dts_tools.lab.processes import command_line_of, find
@@ -58,8 +59,8 @@ def _rows(text: str) -> list[list[str]]:
 def test_only_the_chosen_stages_give_points() -> None:
     _student("ann", passed=("1.1", "1.2", "2.1", "5.1"))
     assert _rows(_report("ann", "--stage=5", "--stage=1", "--stage=1", "--csv", "--no-sandbox")[1]) == [
-        ["folder", "points", "possible", "stage 1", "stage 5", "recorded", "mistake", "not checked"],
-        ["ann", "0", "11", "0", "0", "0", REWRITTEN, "3"],
+        ["folder", "points", "possible", "stage 1", "stage 5", "mistake", "not checked", "same as"],
+        ["ann", "0", "11", "0", "0", REWRITTEN, "3", ""],
     ]
 
 
@@ -69,15 +70,15 @@ def test_only_a_stage_that_was_passed_and_left_counts_as_rewritten() -> None:
     _student("stayed", passed=("1.1",))
     _student("skipped", passed=("2.1",))
     rows = _rows(_report("begun", "stayed", "skipped", "--stage=1", "--csv", "--no-sandbox")[1])
-    assert [row[-2] for row in rows[1:]] == [REWRITTEN, ENDED, ENDED]
+    assert [row[-3] for row in rows[1:]] == [REWRITTEN, ENDED, ENDED]
 
 
 def test_piped_rows_have_the_order_of_the_arguments_and_new_columns_come_last() -> None:
     _student("bo", passed=("1.1", "1.2"))
     Path("cy").mkdir()
     assert _report("bo", "cy", "--stage=1", "--no-sandbox")[1].splitlines() == [
-        f"bo\t0/7\t{ENDED}\t0\t2",
-        "cy\t0/7\tThe folder has no learn.toml.\t0\t0",
+        f"bo\t0/7\t{ENDED}\t2\t",
+        "cy\t0/7\tThe folder has no learn.toml.\t0\t",
     ]
 
 
@@ -97,17 +98,40 @@ def test_a_row_waits_for_those_before_it_until_ctrl_c(tmp_path: Path) -> None:
         assert [line.split("\t")[0] for line in printed.splitlines() if "\t" in line] == ["cy"]
 
 
-@pytest.mark.parametrize("own_program_starts", [False, True])
-def test_a_copy_without_its_jar_is_not_checked_and_the_row_names_the_jar(own_program_starts: bool) -> None:
-    ann = _student("ann", "java -cp target/course.jar Agent")
-    (ann / "pom.xml").touch()
-    keep(ann, 1, 7)
-    (ann / ".learn.json").unlink()
-    if own_program_starts:
-        (ann / "learn.toml").write_text("agent = 'true'")
-    (found,) = json.loads(_report("ann", "--stage=1", "--json", "--no-sandbox")[1])["students"]
-    assert (found["points"], found["notChecked"]) == (0, [str(step) for step in lessons(1)])
-    assert found["mistake"] == "target/course.jar is missing. Run `mvn package` in ann/passed/stage-1, and check again."
+@NEEDS_SANDBOX
+@pytest.mark.needs("java", "javac", "mvn", "redis-server")
+@pytest.mark.timeout(900)
+def test_the_report_builds_the_sources_and_changes_no_folder() -> None:
+    ann = Path("ann").absolute()
+    java.write_solution(1, ann)
+    java_build.build(ann / java.JAR)
+    bo = shutil.copytree(ann, Path("bo"))
+    (bo / java.source_of("agent")).write_text("public class Agent { public static void main(String[] words) {} }")
+    cy = shutil.copytree(ann, Path("cy"))
+    (cy / java.source_of("agent")).write_text("public class Agent { Missing missing; }")
+    keep(cy, 1, 7)
+    shutil.rmtree(ann / "target")
+    before = {path: path.stat().st_mtime_ns for path in Path().rglob("*")}
+    right, empty, broken = json.loads(_report("ann", "bo", "cy", "--stage=1", "--json")[1])["students"]
+    assert (right["points"], right["sameAs"]["solutions"]) == (7, ["1-java"]), right
+    assert (empty["points"], empty["mistake"]) == (0, ENDED)
+    assert (broken["points"], len(broken["notChecked"])) == (0, 7)
+    assert "`mvn package` failed in cy/passed/stage-1" in broken["mistake"]
+    assert "class Missing" in broken["mistake"]
+    assert {path: path.stat().st_mtime_ns for path in Path().rglob("*")} == before
+
+
+@pytest.mark.needs("java", "mvn")
+def test_a_repository_that_is_down_costs_no_points(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    java.write_solution(1, Path("ann"))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        monkeypatch.setenv("DTS_MAVEN_URL", f"http://127.0.0.1:{closed.getsockname()[1]}")
+        code, printed, _ = _report("ann", "--stage=1", "--json", "--no-sandbox")
+    (ann,) = json.loads(printed)["students"]
+    assert (code, ann["points"]) == (5, None)
+    assert "can't download" in ann["error"]
 
 
 def test_an_archive_among_the_folders_is_named_as_such() -> None:
@@ -181,7 +205,7 @@ def test_a_check_that_breaks_off_gives_no_points_and_the_others_go_on() -> None:
     code, printed, _ = _report("ann", "bo", "--stage=1", "--csv", "--sandbox")
     ann, bo = _rows(printed)[1:]
     assert (code, ann[1], bo[1]) == (5, "", "0")
-    assert ann[-2].startswith("not checked: exit code 137")
+    assert ann[-3].startswith("not checked: exit code 137")
 
 
 @pytest.mark.parametrize("sandbox", ["--no-sandbox", pytest.param("--sandbox", marks=NEEDS_SANDBOX)])
@@ -237,4 +261,4 @@ def test_points_come_only_from_programs_that_ran_and_later_work_keeps_them(binar
     begun, zipped, forged = json.loads(printed)["students"]
     assert (begun["stages"], begun["notChecked"]) == ({"1": 7, "2": 0}, [])
     assert zipped["passed"] == ["2.1"]
-    assert (forged["points"], forged["recorded"], len(forged["notChecked"])) == (0, [], 14)
+    assert (forged["points"], len(forged["notChecked"])) == (0, 14)
