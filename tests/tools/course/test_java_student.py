@@ -1,6 +1,7 @@
 """In stages 1 to 4, a student who writes Java is shown and given Java, in a project that works."""
 
 import re
+import subprocess
 from io import StringIO
 from pathlib import Path
 
@@ -31,6 +32,13 @@ SHADED = """
 </project>"""
 """The parts of the pom.xml of release 0.25.0 that matter here."""
 SPRING = "<groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-webmvc</artifactId>"
+BROKEN = """
+public class Broken {
+    Broken() { throw new IllegalStateException("the cause"); }
+    public static void main(String[] args) {
+        org.springframework.boot.SpringApplication.run(Broken.class, "--spring.main.web-application-type=none");
+    }
+}"""
 FIX = "mv pom.xml pom.old.xml && dts learn start java"
 
 
@@ -101,17 +109,20 @@ def test_a_check_names_the_shaded_jar_as_the_cause(folder: StudentFolder) -> Non
 @pytest.mark.long
 @pytest.mark.needs("java", "javac", "mvn", "redis-server")
 @pytest.mark.timeout(600)
-def test_the_starters_compile_and_the_api_listens(folder: StudentFolder) -> None:
+def test_the_starters_compile_and_spring_listens_or_says_why_not(folder: StudentFolder) -> None:
     for step in ("3.1", "3.2", "3.3", "4.1", "4.5"):
         _printed("start", step)
     for starter in ("agent_3_1", "agent_3_2"):
         source = Path(f"{starter}.java").read_text().replace("class Agent", f"class {starter}")
         Path(java.SOURCES, f"{starter}.java").write_text(source)
+    Path(java.source_of("broken")).write_text(BROKEN)
     java_build.build(folder.path / java.JAR)
     Path("learn.toml").write_text(f'api = "{java.command_of("api")}"')
     verdict = CourseSession(folder, Console(file=StringIO()), "en").verdict(lesson("4.1"))
     assert verdict.wrong
     assert verdict.wrong.claim == "stored", "the API has answered 201, and has stored nothing"
+    failed = subprocess.run(java.command_of("broken").split(), capture_output=True, text=True, check=False)
+    assert "IllegalStateException: the cause" in failed.stderr
 
 
 def _learn(*words: str, language: str = "en") -> Result:

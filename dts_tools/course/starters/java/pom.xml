@@ -73,6 +73,12 @@
         </exclusion>
       </exclusions>
     </dependency>
+    <!-- Spring logs through this library. Version 1.3.5, which Spring asks for, drops errors that have an exception. -->
+    <dependency>
+      <groupId>commons-logging</groupId>
+      <artifactId>commons-logging</artifactId>
+      <version>1.4.0</version>
+    </dependency>
 
     <!-- Stage 5: add io.micrometer:micrometer-registry-prometheus. -->
 
