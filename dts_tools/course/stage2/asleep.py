@@ -88,5 +88,5 @@ def show(trial: CheckRun) -> None:
     trial.tell("show.end")
 
 
-SOURCE = SourceRef("common/store/scripts/report.lua", "refusal")
+SOURCE = SourceRef("common/store/scripts/report.lua", "refusal_reason")
 STEP = Step("asleep", check, show, (SOURCE,), BOTH)
