@@ -43,12 +43,17 @@ def _programs_of_dts(reference: Reference, root: Path) -> Iterator[str]:
 
 def _foreign_jars(reference: Reference, root: Path) -> Iterator[str]:
     # `java -cp lib/jedis.jar Agent.java` compiles the source at each start, and its jars are only libraries.
-    runs_source = any(word.endswith(".java") and _is_inside(root / word, root) for word in reference.words)
+    runs_source = any(_names_java_source(word, root) for word in reference.words)
     if reference.is_command and not runs_source:
         for word in reference.words:
             has_jars = word.endswith("/*") and any((root / word).parent.glob("*.jar"))
             if (word.endswith(".jar") or has_jars) and not project_of(word, reference, root):
                 yield word
+
+
+def _names_java_source(word: str, root: Path) -> bool:
+    path = root / word
+    return path.suffix == ".java" and any(_is_inside(file, root) for file in path.parent.glob(path.name))
 
 
 def _is_inside(path: Path, root: Path) -> bool:

@@ -24,9 +24,9 @@ from urllib.error import HTTPError
 from common.domain.errors import BadSetting
 from common.settings import Settings
 from dts_tools.lab.ports import LOOPBACK
-from dts_tools.lab.servers.java.download import ANSWER_WITHIN, BROKEN, _opener, _request
+from dts_tools.lab.servers.java.download import ANSWER_WITHIN, BROKEN, read_file
 from dts_tools.lab.servers.java.jars import default_folder
-from dts_tools.lab.servers.java.maven import Maven, Repository
+from dts_tools.lab.servers.java.maven import Maven
 
 _FILE = re.compile(r"(/\w[\w.+-]*)+(?<!\.md5)(?<!\.sha256)(?<!\.sha512)", re.ASCII)
 _CHECKSUM = ".sha1"
@@ -93,9 +93,9 @@ class MavenMirror:
 
     def _download(self, path: str) -> None:
         repository = Maven.load(Settings.load().maven_url).remote
-        content = _read(repository, path)
+        content = read_file(repository, path)
         checksum = hashlib.sha1(content, usedforsecurity=False).hexdigest().encode()
-        if checksum not in _read(repository, path + _CHECKSUM).lower():
+        if checksum not in read_file(repository, path + _CHECKSUM).lower():
             raise OSError("its checksum is wrong")
         file = self.address.libraries / path.removeprefix("/")
         _store(file.with_name(file.name + _CHECKSUM), checksum)
@@ -146,11 +146,6 @@ def _serving(server: BaseServer) -> Iterator[None]:
             yield
         finally:
             server.shutdown()
-
-
-def _read(repository: Repository, path: str) -> bytes:
-    with _opener(repository).open(_request(repository.url + path, repository, 0), timeout=ANSWER_WITHIN) as response:
-        return bytes(response.read())
 
 
 def _store(file: Path, content: bytes) -> None:

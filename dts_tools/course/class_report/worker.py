@@ -25,6 +25,7 @@ from dts_tools.course.class_report.stage_run import StageResult
 from dts_tools.course.course import Lesson, lessons
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.grading import check, headline
+from dts_tools.course.java_texts import texts_for
 from dts_tools.course.own_work import require_own_work
 from dts_tools.course.program_files import COPIES, is_library, is_maven_output
 from dts_tools.course.servers import private_servers
@@ -75,7 +76,8 @@ def _check_steps(folder: Path, steps: Sequence[Lesson], language: str) -> StageR
             if wrong := verdict.wrong:
                 # On a busy machine, a program may crash because ZooKeeper answers too late.
                 certain = wrong.claim in _CANT_START or (wrong.claim == "crashed" and not servers.zookeeper)
-                return StageResult(passed, f"{lesson}: {headline(verdict, lesson.texts(language))}", certain)
+                texts = texts_for(StudentFolder(folder), lesson, language)
+                return StageResult(passed, f"{lesson}: {headline(verdict, texts)}", certain)
             passed.append(str(lesson))
     return StageResult(passed)
 

@@ -6,7 +6,14 @@ from pathlib import Path
 
 from common.process.catalogue import read_catalogue
 from dts_tools.course.course import Lesson
+from dts_tools.course.folder import StudentFolder
+from dts_tools.course.java import is_java
 from dts_tools.demo.engine.texts import Texts
+
+
+def texts_for(folder: StudentFolder, lesson: Lesson, language: str) -> Texts:
+    """Return the texts of a step for the programming language of a student's folder."""
+    return texts_for_java(lesson, language) if is_java(folder) else lesson.texts(language)
 
 
 def texts_for_java(lesson: Lesson, language: str) -> Texts:

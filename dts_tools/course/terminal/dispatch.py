@@ -15,6 +15,7 @@ from dts_tools.course.copies import hide_copies_from_pytest
 from dts_tools.course.course import STAGES, Lesson, NoSuchStep, lesson, lessons
 from dts_tools.course.folder import COMMANDS, PROGRESS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.grading import StepResult, headline
+from dts_tools.course.java_texts import texts_for
 from dts_tools.course.own_work import require_own_work
 from dts_tools.course.program_files import COPIES
 from dts_tools.course.servers import Servers
@@ -177,14 +178,15 @@ def _as_json(course: CourseSession, one: Lesson) -> ExitCode:
     """Check a step and print JSON. Nothing is stored, and no other step is checked."""
     if one.step.answer:
         raise click.UsageError(f"step {one} is solved by a person; leave out --json")
+    texts = texts_for(course.folder, one, course.language)
     try:
         _prepare(course)
     except BadFolder as error:
-        unchecked = record(StepResult(one, course.seed or 0, 0.0, None), course.language)
+        unchecked = record(StepResult(one, course.seed or 0, 0.0, None), texts)
         print_json({**unchecked, "passed": False, "mistake": str(error.translated(course.language))})
         raise
     verdict = course.verdict(one)
-    print_json(record(verdict, course.language))
+    print_json(record(verdict, texts))
     return ExitCode.FAILED if verdict.wrong else ExitCode.OK
 
 

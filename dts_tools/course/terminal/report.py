@@ -128,13 +128,13 @@ class _Progress:
         return one_line(f"[{self._done}/{self._total}] {self._latest}")
 
 
-def record(verdict: StepResult, language: str) -> Mapping[str, object]:
+def record(verdict: StepResult, texts: Texts) -> Mapping[str, object]:
     """Return the result of a check as JSON."""
     wrong = verdict.wrong
     return {
         "step": str(verdict.lesson),
         "passed": wrong is None,
-        "mistake": headline(verdict, verdict.lesson.texts(language)) or None,
+        "mistake": headline(verdict, texts) or None,
         "expected": wrong.sight.expected if wrong and wrong.sight else None,
         "found": wrong.seen if wrong else None,
         "done": list(verdict.done),

@@ -54,23 +54,14 @@ def test_the_offers_name_the_language_that_the_student_gets() -> None:
     _printed("start", "java")
     for offer in ("a starter in Java", "Our solution is in Java"):
         assert offer in _printed("2.1", "--hint")
-    for offer in ("a starter in Python", "Our solution is in Python."):
-        assert offer in _printed("3.1", "--hint")
-
-
-def test_a_later_starter_in_python_does_not_become_a_program(folder: StudentFolder) -> None:
-    _printed("start", "java")
-    assert "manager_3_3.py is in Python and only for reading" in _printed("start", "3.3")
-    assert list(folder.commands()) == ["agent"]
 
 
 def test_the_solution_is_in_java_or_says_that_it_is_not() -> None:
     _printed("start", "java")
     assert "public class Agent" in _printed("1.3", "--solution")
     assert "public class Scheduler" in _printed("2.2", "--solution")
-    assert "exist only in Python" in _printed("1.3", "--diff")
     for option in ("--solution", "--diff", "--save"):
-        assert "This one is in Python" in _printed("3.1", option)
+        assert "This one is in Python" in _printed("5.2", option)
     _printed("2.7", "--save")
     assert "LeaderLatch" in Path("solution-2.7/src/main/java/Scheduler.java").read_text()
 

@@ -80,6 +80,12 @@ ELSEWHERE = (
 )
 
 
+def read_file(repository: Repository, path: str) -> bytes:
+    """Return a whole file of the repository, whose path begins with a slash. Raises one of BROKEN."""
+    with _opener(repository).open(_request(repository.url + path, repository, 0), timeout=ANSWER_WITHIN) as response:
+        return bytes(response.read())
+
+
 def _request(url: str, repository: Repository, begun: int) -> urllib.request.Request:
     request = urllib.request.Request(url, headers={"User-Agent": "dts"})  # noqa: S310  a Repository has http or https
     if begun:
