@@ -1,4 +1,4 @@
-"""Chooses the bus of a process from its settings."""
+"""Chooses the bus of a process from its settings. This is where Kafka replaces Redis lists, from stage 3 on."""
 
 from collections.abc import Callable
 

@@ -25,7 +25,7 @@ class MemoryBroker:
 
 
 class MemoryQueue[T]:
-    """A consumer's handle on a broker. `decode` raises BadMessage for invalid messages."""
+    """The Queue on a MemoryBroker, for one consumer. `decode` raises BadMessage for invalid messages."""
 
     def __init__(
         self,

@@ -31,7 +31,7 @@ INTERRUPTIBLE_RECEIVE_TIMEOUT = 30.0
 
 
 class RedisLeaseRegistry(PollingRegistry):
-    """The registry in a Redis server. It needs its own client `redis`, which must not be blocking, and closes it."""
+    """The Registry in a Redis server. It needs its own client `redis`, which must not be blocking, and closes it."""
 
     # Four renewals in a session are enough for those whose tasks don't depend on it.
     lazy_renewal_factor = 2.0

@@ -1,4 +1,11 @@
-"""Routes for tasks: submit, read, cancel, retry and list. The routes for many tasks in one request are in bulk.py.
+"""Routes for tasks: the four required ones, and the list. Those for many tasks at once are in more_routes/bulk.py.
+
+    POST   /api/v1/tasks                   submit_task
+    GET    /api/v1/tasks/{taskId}          get_task
+    DELETE /api/v1/tasks/{taskId}          cancel_task
+    POST   /api/v1/tasks/{taskId}/retry    retry_task
+
+`route_for` takes each method and path from the operation's declaration in common/service/task_operations.py.
 
 `submit_task` and `get_task` are `submit` and `get` of tiny/api.py. Each call of `context.service` is an RPC call.
 

@@ -9,6 +9,7 @@ from dts_tools.learning_path.source import Excerpt, Place, cut
 from tests.reference.blocks import table
 
 DESIGN = tomllib.loads(Path(__file__).with_name("stage_design.toml").read_text(encoding="utf-8"))
+IDEA = {"en": "What the real code adds", "zh-CN": "完整版多做了什么"}
 FULL_STOP = {"en": ".", "zh-CN": "。"}
 
 
@@ -38,7 +39,7 @@ def excerpts(stage: str, language: str) -> str:
     lua = {excerpt.file for excerpt in script.excerpts if excerpt.file.endswith(".lua")}
     script_links = " ".join(f"[`{Path(file).name}`](../{file})" for file in sorted(lua))
     rows.append((f"**{script.title}**", "", script_links))
-    return table(("", guide.solution_heading, guide.real_heading), rows)
+    return table((IDEA[language], guide.solution_heading, guide.real_heading), rows)
 
 
 def _link_to_definition(name: str, file: str) -> str:

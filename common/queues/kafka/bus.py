@@ -45,7 +45,7 @@ MAX_HEARTBEATS_PER_POLL = 2000
 
 
 class KafkaBus:
-    """The bus on a Kafka cluster. `namespace` is a prefix of all topics. `session_timeout` is in seconds."""
+    """The Bus on a Kafka cluster. `namespace` is a prefix of all topics. `session_timeout` is in seconds."""
 
     def __init__(self, connections: KafkaConnections, namespace: str, session_timeout: float) -> None:
         self._connections = connections

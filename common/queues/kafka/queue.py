@@ -57,7 +57,7 @@ class Codec[T]:
 
 
 class KafkaQueue[T]:
-    """A reader's handle on a topic, which is created if it is missing.
+    """The Queue on a Kafka topic, for one consumer. The topic is created if it is missing.
 
     `group` is the consumer group that stores its offset. Without one, it begins at the end, with messages
     sent after `open`, and `ack` does nothing. If the topic is `shared`, several handles of a reader share its

@@ -28,7 +28,7 @@ STANDBY_RETRY_INTERVAL = 0.3
 
 
 class RedisBus:
-    """The bus on Redis lists. `client` creates clients and takes the options of `connect`.
+    """The Bus on Redis lists. `client` creates clients and takes the options of `connect`.
 
     A task-manager that does not renew its lock for `session_timeout` seconds is replaced.
     """

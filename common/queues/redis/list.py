@@ -40,7 +40,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 class RedisListQueue[T]:
-    """A consumer's handle on the list `name`. `redis` must be a client that never repeats commands.
+    """The Queue on the Redis list `name`, for one consumer. `redis` must be a client that never repeats commands.
 
     `decode` raises BadMessage for invalid messages. `rejected` is the number of dead letters from this handle.
     """

@@ -32,7 +32,7 @@ REREAD_INTERVAL = 60.0
 
 
 class ZooKeeperRegistry(PollingRegistry):
-    """The registry at `hosts`, like "host:port,host:port/chroot". Connects in the background. Raises BadSetting."""
+    """The Registry at `hosts`, like "host:port,host:port/chroot". Connects in the background. Raises BadSetting."""
 
     # ZooKeeper reports changes at once, and after a reconnect everything is read again.
     campaign_interval = 1.0
