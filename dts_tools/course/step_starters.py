@@ -56,11 +56,11 @@ def _copy_java(lesson: Lesson, role: str, folder: Path, commands: Mapping[str, s
     if is_our_project:
         check_starter(lesson, starter, folder)
     is_wanted = role not in commands or commands[role].split()[-1] == program.stem
+    if is_our_project and role not in commands:
+        _add_line(folder / COMMANDS, f'{role} = "{java.command_of(role)}"')
     if not is_our_project or not is_wanted or program.exists():
         return _copy_beside(lesson, role, starter, folder, language)
     program.write_text(translated(starter, language), encoding="utf-8")
-    if role not in commands:
-        _add_line(folder / COMMANDS, f'{role} = "{java.command_of(role)}"')
     return CopiedStarter("made", role, java.source_of(role))
 
 

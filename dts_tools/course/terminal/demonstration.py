@@ -1,5 +1,6 @@
 """DemonstrationPage: demonstrates the problem of a step with one of our programs, and first asks what people expect."""
 
+import re
 from collections.abc import Mapping
 
 from rich.console import Console
@@ -13,6 +14,8 @@ from dts_tools.course.shell_commands import runnable, with_prompt
 from dts_tools.course.terminal.page import StepPage
 from dts_tools.demo.terminal.pace import Pace
 from dts_tools.output.console import one_line
+
+_START_OF_OUR_PROGRAM = re.compile(r"(?P<setting>\w+=\S+) python (?P<role>\w+)\.py")
 
 
 class DemonstrationPage(StepPage):
@@ -35,6 +38,8 @@ class DemonstrationPage(StepPage):
             servers.empty()
 
     def did(self, command: str) -> None:
+        if self._in_java and (start := _START_OF_OUR_PROGRAM.fullmatch(command)):
+            command = self._texts("java_show.start", **start.groupdict())
         self._console.print(Text(with_prompt(one_line(runnable(command))), style="bold"), soft_wrap=True)
 
     def saw(self, command: str, seen: str) -> None:

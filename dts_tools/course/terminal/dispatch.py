@@ -236,12 +236,22 @@ def _start_stage(stage: int, texts: Texts, wanted: LearnOptions) -> ExitCode:
         course = CourseSession(folder, page, wanted.language)
         course.keep_earlier_work()
         folder.note_stage(stage)
+        _offer_to_catch_up(course, stage, texts)
         course.go_on(stage)
         return ExitCode.OK
     if stage == STAGES[0]:
         return _start([], texts, wanted)
     prose(page, texts("course.elsewhere", stage=stage, before=lessons(stage - 1)[-1]))
     return ExitCode.USAGE
+
+
+def _offer_to_catch_up(course: CourseSession, stage: int, texts: Texts) -> None:
+    if stage == STAGES[0]:
+        return
+    before = lessons(stage - 1)[-1]
+    has_passed = str(before) in course.folder.passed()
+    if not has_passed and not before.step.roles <= course.folder.commands().keys():
+        prose(course.console, texts("course.catch_up", stage=stage, before=before))
 
 
 def _start_step(one: Lesson, texts: Texts, wanted: LearnOptions) -> ExitCode:

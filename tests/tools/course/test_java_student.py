@@ -83,6 +83,29 @@ def test_a_missing_program_gets_its_command_in_java(folder: StudentFolder, langu
     assert "`dts learn start 3.3`" in message
 
 
+def test_the_advice_for_a_missing_line_also_works_for_a_class_that_exists(folder: StudentFolder) -> None:
+    Path(java.source_of("manager")).write_text("mine")
+    _printed("start", "3.3")
+    assert folder.commands()["manager"] == java.command_of("manager")
+    assert Path(java.source_of("manager")).read_text() == "mine"
+
+
+def test_a_student_who_skips_stages_is_led_to_the_solution_in_java(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "dts learn 2.7 --save && cd solution-2.7" in _printed("start", "3")
+    _printed("2.7", "--save")
+    monkeypatch.chdir("solution-2.7")
+    assert java.is_java(StudentFolder(Path.cwd()))
+    assert "--save" not in _printed("start", "3")
+
+
+@pytest.mark.long
+@pytest.mark.needs("redis-server")
+def test_a_demonstration_shows_no_python_command() -> None:
+    shown = _printed("1.2", "--show")
+    assert "dts starts a faulty agent of its own" in shown
+    assert not PYTHON.search(shown)
+
+
 @pytest.mark.parametrize(
     ("step", "dependencies", "cause"),
     [("3.3", "", "org.apache.kafka"), ("4.1", "", "org.springframework.boot"), ("4.1", SPRING, "maven-shade-plugin")],
