@@ -4,6 +4,7 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from zipfile import BadZipFile, ZipFile
 
 from dts_tools.course.folder import BadFolder, StudentFolder
 from dts_tools.course.java_build import project_of
@@ -11,8 +12,10 @@ from dts_tools.course.references import Reference, paths_of, references
 
 _PACKAGES = {"dts_tools", "dts_start", "stage1_mvp", "stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops"}
 """The packages of dts that have programs."""
+_BUILD_TOOLS = ("gradle-wrapper.jar", "maven-wrapper.jar")
 _DTS_COMMAND = re.compile(
-    r"""(?: ^ | [;&|(`] | \b(?:exec|env|run|nohup) | \w=\S* | -c ) \s* ["']? (?:\S*/)? (dts \s+ [a-z]+)""",
+    r"""(?: ^ | [;&|(`] | \b(?:exec|env|run|nohup) | \w=\S* | -c ) \s* ["']? (?:\S*/)?
+    (dts \s+ (?: agent | server | tiny | up | learn \s+ \S+ \s+ --solution ) \b)""",
     re.MULTILINE | re.VERBOSE,
 )
 
@@ -42,13 +45,27 @@ def _programs_of_dts(reference: Reference, root: Path) -> Iterator[str]:
 
 
 def _foreign_jars(reference: Reference, root: Path) -> Iterator[str]:
-    # `java -cp lib/jedis.jar Agent.java` compiles the source at each start, and its jars are only libraries.
+    if not reference.is_command:
+        return
+    # `java -cp lib/jedis.jar Agent.java` compiles the source at each start, so its jars may be libraries.
     runs_source = any(_names_java_source(word, root) for word in reference.words)
-    if reference.is_command and not runs_source:
-        for word in reference.words:
-            has_jars = word.endswith("/*") and any((root / word).parent.glob("*.jar"))
-            if (word.endswith(".jar") or has_jars) and not project_of(word, reference, root):
-                yield word
+    packs_jar = "jar" in reference.words
+    for word in reference.words:
+        jars = list((root / word).parent.glob("*.jar")) if word.endswith("/*") else [root / word]
+        names_jars = word.endswith(".jar") or (word.endswith("/*") and jars)
+        if not names_jars or word.endswith(_BUILD_TOOLS) or project_of(word, reference, root):
+            continue
+        if not runs_source or (not packs_jar and any(map(_has_a_program, jars))):
+            yield word
+
+
+def _has_a_program(jar: Path) -> bool:
+    """Return whether a jar has a class without a package, as the course's programs do, and no library does."""
+    try:
+        with ZipFile(jar) as archive:
+            return any(re.fullmatch(r"[\w$]+\.class", name) for name in archive.namelist())
+    except OSError, BadZipFile:
+        return False
 
 
 def _names_java_source(word: str, root: Path) -> bool:

@@ -32,15 +32,20 @@ class Reference:
 
 
 def references(folder: StudentFolder) -> Sequence[Reference]:
-    """Return the references without comments. Only files in the folder are read. Raises NoFolder, BadFolder."""
+    """Return the references without comments, at least one for each file that is reached.
+
+    Only files in the folder are read. Raises NoFolder, BadFolder.
+    """
     root = Path(os.path.realpath(folder.path))
-    found = [Reference(Path(COMMANDS), command, is_command=True) for command in folder.commands().values()]
+    commands = [_COMMENT.sub("", command) for command in folder.commands().values()]
+    found = [Reference(Path(COMMANDS), command, is_command=True) for command in commands]
     read = set()
     # The list grows during the loop.
     for reference in found:
         for path in paths_of(reference, root):
             if path not in read and path.is_relative_to(root) and is_file(path):
                 read.add(path)
+                found.append(Reference(path.relative_to(root), ""))
                 found.extend(_read(path, root))
     return found
 
@@ -83,7 +88,8 @@ def _in_python(tree: ast.Module, file: Path) -> Iterator[Reference]:
             case ast.ImportFrom(module, names):
                 modules = [module or "", *(f"{module or ''}.{alias.name}" for alias in names)]
                 yield Reference(file, " ".join(modules))
-            case ast.Constant(str(text)) if node not in docstrings:
+            # A string with spaces is a message, unless a call below runs it.
+            case ast.Constant(str(text)) if node not in docstrings and len(text.split()) == 1:
                 yield Reference(file, text)
             case ast.Call(function, arguments) if _STARTS_A_PROCESS.search(ast.unparse(function)):
                 parts = [part for argument in arguments for part in ast.walk(argument)]

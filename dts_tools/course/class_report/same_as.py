@@ -5,12 +5,15 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import cache
+from importlib.metadata import packages_distributions
 from importlib.resources import files
 from pathlib import Path
 
 from dts_client.text import text_of
-from dts_tools.course.folder import BadFolder, NoFolder, StudentFolder
+from dts_tools.course.folder import COMMANDS, BadFolder, NoFolder, StudentFolder
 from dts_tools.course.program_files import LARGEST_SOURCE, program_files
+from dts_tools.course.references import references
 from dts_tools.course.starters import translated
 from dts_tools.course.student_result import SameAs
 from dts_tools.demo.engine.texts import LANGUAGES
@@ -19,7 +22,8 @@ SHORTEST = 200
 """Two people may write the same file if it has fewer characters, without comments and whitespace."""
 _COURSE = Path(str(files("dts_tools.course")))
 _SOURCE = re.compile(r"\.(py|java|kt|scala|go|rs|[cm]?js|ts|rb|php|cs|c|cc|cpp|sh|lua)")
-_COMMENT_OR_SPACE = re.compile(r"^[ \t]*(#|//|/\*|\*).*|[\s\ufeff]", re.MULTILINE)
+_COMMENT = re.compile(r"(?<!\S)(#|//).*|^[ \t]*/?\*.*", re.MULTILINE)
+_DOCSTRING = re.compile(r'(\A|:[ \t]*\n)\s*""".*?"""', re.DOTALL)
 _TINY = {"stage1_mvp": "tiny_agent.py", "stage2_zk": "tiny/*.py", "stage3_kafka": "tiny/*.py"}
 
 
@@ -51,15 +55,27 @@ def compare(directories: Mapping[Path, Sequence[Path]]) -> Mapping[Path, SameAs]
 def _sources(directory: Path) -> Iterator[tuple[str, bool]]:
     """Yield the hash of each source file, and whether learn.toml names the file or its class."""
     commands: Mapping[str, str] = {}
+    started: set[Path] = set()
     with suppress(NoFolder, BadFolder):
         commands = StudentFolder(directory).commands()
+        # A program may be in a directory that is left out otherwise, like that of a saved solution.
+        started = {reference.file for reference in references(StudentFolder(directory))} - {Path(COMMANDS)}
     named = {Path(word).name for word in re.findall(r"[\w./-]+", " ".join(commands.values()))}
     classes = {name.rpartition(".")[2] for name in named}
-    for file in program_files(directory, commands):
+    for file in {*program_files(directory, commands), *started}:
+        if file.suffix == ".jar" or _libraries().intersection(file.parent.parts):
+            continue
         is_program = file.name in named or file.stem in classes
         is_source = _SOURCE.fullmatch(file.suffix) or file.name in named
         if is_source and (digest := _hash_file(directory / file, within=directory)):
             yield digest, is_program
+
+
+@cache
+def _libraries() -> frozenset[str]:
+    """Return the Python packages of which a folder may have a copy: those that are installed, but not by dts."""
+    installed = packages_distributions()
+    return frozenset(name for name, sources in installed.items() if not sources[0].startswith("dts"))
 
 
 def _solutions() -> Iterator[tuple[str, Path]]:
@@ -99,5 +115,7 @@ def _hash_file(path: Path, within: Path | None = None) -> str:
 
 
 def _hash(text: str) -> str:
-    code = _COMMENT_OR_SPACE.sub("", text.replace("\r", "\n"))
+    plain = text.removeprefix("\ufeff").replace("\r", "\n")
+    without_remarks = _DOCSTRING.sub(r"\1", _COMMENT.sub("", plain))
+    code = "".join(without_remarks.split())
     return hashlib.sha256(code.encode()).hexdigest() if len(code) >= SHORTEST else ""

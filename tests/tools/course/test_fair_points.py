@@ -6,6 +6,7 @@ import shutil
 import sys
 from collections.abc import Mapping
 from pathlib import Path
+from zipfile import ZipFile
 
 import pytest
 from click.testing import CliRunner
@@ -35,6 +36,7 @@ def _student(name: str, command: str, files: Mapping[str, str] | None = None) ->
     folder.mkdir()
     (folder / "learn.toml").write_text(f"agent = {json.dumps(command)}")
     for file, text in (files or {}).items():
+        (folder / file).parent.mkdir(exist_ok=True)
         (folder / file).write_text(text, newline="")
     return folder
 
@@ -78,6 +80,32 @@ def test_a_jar_that_the_folder_does_not_build_is_refused(jars: str) -> None:
         require_own_work(StudentFolder(ann))
 
 
+@pytest.mark.parametrize("command", ["javac Main.java && java -cp .:bo.jar Agent", "java -cp './*' Main.java"])
+def test_a_jar_with_a_program_is_no_library(command: str) -> None:
+    ann = _student("ann", command, {"Main.java": ""})
+    with ZipFile(ann / "jedis.jar", "w") as jar:
+        jar.writestr("redis/clients/Jedis.class", "")
+    require_own_work(StudentFolder(ann))
+    with ZipFile(ann / "bo.jar", "w") as jar:
+        jar.writestr("Agent.class", "")
+    with pytest.raises(BadFolder, match="not built from the sources in this folder"):
+        require_own_work(StudentFolder(ann))
+
+
+@pytest.mark.parametrize(
+    ("command", "files"),
+    [
+        ("python agent.py", {"agent.py": 'print("idea from stage1_mvp/agent/safety/fence.py")'}),
+        (f"python agent.py  # like {MODULE}", {"agent.py": ""}),
+        ("sh run.sh", {"run.sh": 'eval "$(dts env)"\ncat <<END\ndts learn 1.1   checks this agent\nEND'}),
+        ("javac -cp jedis.jar *.java && java -cp jedis.jar:. Agent", {"Agent.java": ""}),
+        ("./gradlew run", {"gradlew": "java -jar $APP_HOME/gradle/wrapper/gradle-wrapper.jar"}),
+    ],
+)
+def test_honest_work_is_accepted(command: str, files: Mapping[str, str]) -> None:
+    require_own_work(StudentFolder(_student("ann", command, files)))
+
+
 def test_starters_saved_solutions_and_remarks_about_dts_are_accepted() -> None:
     remarks = '"""Like stage1_mvp/tiny_agent.py."""\n# see dts_tools\nprint("dts learn starts me")'
     folders = [_student("ann", "python agent.py", {"agent.py": remarks})]
@@ -105,7 +133,7 @@ def test_the_check_and_the_report_name_the_cause(monkeypatch: pytest.MonkeyPatch
 
 def test_whitespace_comments_and_a_new_name_hide_no_copy() -> None:
     ann = _student("ann", "python agent.py", {"agent.py": OWN})
-    disguised = "\ufeff# by Bo\r\n" + OWN.replace("\n", " \r\n\r\n").replace(" = ", "=")
+    disguised = '\ufeff# by Bo\r\n"""Homework 1."""\r\n' + OWN.replace("\n", "  # mine\r\n\r\n").replace(" = ", "=")
     bo = _student("bo", "python mine.py", {"mine.py": disguised})
     cy = _student("cy", "python agent.py", {"agent.py": solutions_of(1, 3)["agent"].read_text()})
     di = Path("di")
@@ -116,6 +144,20 @@ def test_whitespace_comments_and_a_new_name_hide_no_copy() -> None:
         cy: SameAs(["1.3"], []),
         di: SameAs(["2-java"], []),
     }
+
+
+def test_a_saved_solution_counts_only_if_it_is_started() -> None:
+    ann = _student("ann", "cd solution-1.7 && python agent.py")
+    bo = _student("bo", "python agent.py", {"agent.py": OWN})
+    for folder in (ann, bo):
+        solution.save(lessons(1)[-1], folder)
+    assert _compare(ann, bo) == {ann: SameAs(["1.7"], []), bo: SameAs([], [])}
+
+
+def test_a_shared_library_is_no_copy() -> None:
+    libraries = {"redis/client.py": OWN, "jedis.jar": OWN}
+    folders = [_student(name, "java -cp jedis.jar Agent.java", libraries) for name in ("ann", "bo")]
+    assert list(_compare(*folders).values()) == [SameAs([], [])] * 2
 
 
 @pytest.mark.parametrize("comments", ["en", "zh-CN"])
