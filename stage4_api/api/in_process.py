@@ -27,7 +27,17 @@ from stage4_api.api.handling.task_watcher import HintedWatcher
 
 BY = "cli"
 """The caller's name in the histories of tasks and in the audit log."""
-_CORE_MODULES = ("schedules", "agents", "tasks", "bulk", "output", "history", "workflows", "audit", "system")
+_CORE_MODULES = (
+    "more_routes.schedules",
+    "more_routes.agents",
+    "tasks",
+    "more_routes.bulk",
+    "more_routes.output",
+    "more_routes.history",
+    "more_routes.workflows",
+    "more_routes.audit",
+    "more_routes.system",
+)
 """The modules of this package whose routes commands can call."""
 
 
