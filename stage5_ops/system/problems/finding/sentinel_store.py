@@ -79,7 +79,16 @@ def _members(client: Any, kind: str, service: str) -> dict[str, bool]:
 
 
 def _works(member: Mapping[str, Any]) -> bool:
-    return "s_down" not in member["flags"] and member.get("master-link-status", "ok") == "ok"
+    is_down = "s_down" in member["flags"] or _is_silent(member)
+    return not is_down and member.get("master-link-status", "ok") == "ok"
+
+
+def _is_silent(member: Mapping[str, Any]) -> bool:
+    """Apply a Sentinel's own rule for `s_down`. It does not do so itself for 30 seconds after each stall (TILT)."""
+    silent_ms = int(member["last-ping-sent"])
+    if not silent_ms and "disconnected" in member["flags"]:
+        silent_ms = int(member["last-ok-ping-reply"])
+    return silent_ms > int(member["down-after-milliseconds"])
 
 
 def _away(members: Mapping[str, bool]) -> list[str]:
