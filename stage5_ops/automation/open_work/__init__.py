@@ -1,1 +1,1 @@
-"""Open work: what schedules have asked for, and no run has done yet (docs/repair.md)."""
+"""Open work: what schedules have asked for, and no run has done yet (docs/days.md)."""

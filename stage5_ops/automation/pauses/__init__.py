@@ -1,1 +1,1 @@
-"""Pauses of jobs and schedules: who has stopped which, why, and until when (docs/pause.md)."""
+"""Pauses of jobs and schedules: who has stopped which, why, and until when (docs/days.md)."""

@@ -1,4 +1,4 @@
-"""Whether each day of a job counts, or only its last run. The table in docs/repair.md has the main rows."""
+"""Whether each day of a job counts, or only its last run. docs/days.md has the main rule."""
 
 from collections.abc import Callable
 from functools import partial
