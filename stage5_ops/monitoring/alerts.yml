@@ -1,4 +1,4 @@
-# Alerts of dts. Each links to its section of docs/runbooks.md: meaning, diagnosis and remedy.
+# Alerts of dts. Each links to its section of docs/runbooks.md, which says what to check and what to do.
 # critical: tasks have stopped or will soon, act now. warning: look at it today. info: no action needed.
 # With a single `dts server`, delete SchedulersMissing and ManagersMissing, because they would always fire.
 # The thresholds suit a medium-sized system. `promtool test rules alerts_test.yml` shows what a change affects.
@@ -224,7 +224,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.member }} has only {{ $value | humanizeDuration }} left on its lease"
-          description: The agent renews its lease late. If the lease expires, its tasks are ended and run on other agents.
+          description: The agent renews its lease late. If the lease expires, its tasks may be ended.
           runbook_url: docs/runbooks.md#leasemarginlow
 
       - alert: AgentCannotReport

@@ -1,4 +1,4 @@
-"""The reference lists the fields of log lines, and its configurations for log collectors are valid."""
+"""The manual lists the fields of log lines, and the configurations for log collectors are valid."""
 
 import re
 import tomllib
@@ -12,7 +12,8 @@ from tests.support.doc_pages import ROOT, between
 
 pytestmark = pytest.mark.long
 
-PAGE = ROOT / "docs" / "reference" / "log-format.md"
+PAGE = ROOT / "docs" / "logging.md"
+COLLECTORS = ROOT / "stage5_ops" / "monitoring" / "collectors"
 
 
 def test_the_table_lists_all_fields_of_a_line() -> None:
@@ -20,8 +21,8 @@ def test_the_table_lists_all_fields_of_a_line() -> None:
     assert sorted(documented) == sorted({*OWN, *CONTEXT_FIELDS, "pid", "host", "request_id", "trace_id", "traces"})
 
 
-def test_the_documented_configuration_of_vector_is_valid() -> None:
-    shown = tomllib.loads(_block("vector", "toml"))
+def test_the_configuration_of_vector_is_valid() -> None:
+    shown = tomllib.loads((COLLECTORS / "vector.toml").read_text())
     parts = {**shown["sources"], **shown["transforms"]}
     asked = [name for part in (*shown["transforms"].values(), *shown["sinks"].values()) for name in part["inputs"]]
     assert asked
@@ -29,16 +30,10 @@ def test_the_documented_configuration_of_vector_is_valid() -> None:
     assert set(re.findall(r"\{\{ (\w+) \}\}", str(shown["sinks"]))) <= set(OWN)
 
 
-def test_the_documented_configuration_of_promtail_is_valid() -> None:
-    shown = yaml.safe_load(_block("promtail", "yaml"))
+def test_the_configuration_of_promtail_is_valid() -> None:
+    shown = yaml.safe_load((COLLECTORS / "promtail.yml").read_text())
     (job,) = shown["scrape_configs"]
     stages = {name: stage for one in job["pipeline_stages"] for name, stage in one.items()}
     taken = stages["json"]["expressions"]
     assert set(taken.values()) <= set(OWN)
     assert {stages["timestamp"]["source"], *stages["labels"]} <= set(taken)
-
-
-def _block(name: str, language: str) -> str:
-    found = re.fullmatch(rf"```{language}\n(.*)```", between(PAGE, name), flags=re.DOTALL)
-    assert found
-    return found[1]

@@ -25,7 +25,7 @@ def run(shell: Shell, commands: str, code: int = 0) -> str:
 
 
 def test_the_rundeck_example_goes_machine_by_machine_and_stops_at_a_failure(tmp_path: Path, own_site: Site) -> None:
-    jobs, commands = blocks("coming-from", "Rundeck")
+    jobs, commands = re.findall(r"```\w+\n(.*?)```", (ROOT / "examples/rundeck/README.md").read_text(), re.DOTALL)
     (tmp_path / "restart.yaml").write_text(jobs.replace("/var/tmp", str(tmp_path)))
     log = tmp_path / "restart.log"
     for name in ("web1", "web2"):

@@ -93,7 +93,7 @@ def test_the_runbooks_have_a_section_for_each_alert_in_order() -> None:
             assert parts == ["Do"], name
             continue
         counts_past_events = name == "TasksGivenUp" or ("for" not in rule and "m])" in rule["expr"])
-        expected = ["Means", "Look", "Do"]
+        expected = ["Look", "Do"]
         assert parts == ([*expected, "Clears"] if counts_past_events else expected), name
 
 

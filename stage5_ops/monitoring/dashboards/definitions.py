@@ -236,7 +236,7 @@ AGENTS = Dashboard(
                 "Lease left",
                 [Query(f"dts_agent_lease_margin_seconds{{{MINE}}} / dts_agent_lease_seconds", "{{member}}")],
                 "percentunit",
-                about="At zero, the agent's tasks are ended and run on other agents. LeaseMarginLow fires below 30 %.",
+                about="At zero, the agent's tasks may be ended. LeaseMarginLow fires below 30 %.",
             ),
             Panel(
                 "Uptime",

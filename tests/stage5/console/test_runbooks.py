@@ -8,7 +8,7 @@ pytestmark = pytest.mark.long
 
 RUNBOOK = """## Example
 
-**Means.** Run `ls <dir>` *first*. <b>HTML</b> stays text.
+**Look.** Run `ls <dir>` *first*. <b>HTML</b> stays text.
 **Do.** See [`NoLeader`](#noleader) and [Deployment](deployment.md).
 """
 

@@ -1,4 +1,4 @@
-"""Follows docs/guide.md on three empty machines, as a user without root."""
+"""Follows docs/guide.md and its sequel in examples/small-team on three empty machines, as a user without root."""
 
 from pathlib import Path
 
@@ -13,7 +13,15 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 EXIT_CODES = {"FAILED": 1, "agent-lost": 1, "there is no job": 3}
 """The commands with these words in their documented output fail on purpose."""
-MESSAGES = ("this is a test", "waits for approval", "dts logs 'release#2'", "#2 works again", "backup #1 failed")
+MESSAGES = (
+    "this is a test",
+    "run count-orders #1 failed",
+    "waits for approval",
+    "dts logs 'release#2'",
+    "#2 works again",
+    "backup #1 failed",
+)
+PAGES = ("docs/guide.md", "examples/small-team/README.md")
 
 
 def follow(there: Site, machine: str, typed: DocumentedCommand) -> None:
@@ -31,8 +39,9 @@ def test_the_guide_leads_from_a_crontab_to_a_second_team(tmp_path: Path) -> None
         there.variables["CHAT"] = "slack+http://chat.internal/hook"
         # pipx puts the program there.
         there.run("server-1", f"mkdir -p ~/.local/bin && ln -s '{DTS}' ~/.local/bin")
-        for machine, typed in commands_by_machine((ROOT / "docs/guide.md").read_text()):
-            follow(there, machine, typed)
+        for page in PAGES:
+            for machine, typed in commands_by_machine((ROOT / page).read_text()):
+                follow(there, machine, typed)
 
         for words in MESSAGES:
             until(lambda words=words: any(words in message["text"] for message in chat.said), within=60, what=words)
