@@ -1,4 +1,4 @@
-"""The examples at the top of the manual's pages work as typed, on a new server."""
+"""The examples at the top of the manual's pages, and of some sections, work as typed, on a new server."""
 
 import re
 from pathlib import Path
@@ -15,7 +15,7 @@ PRINTED = {
     "files": r"^Hello from web1$",
     "reuse": r"^(\d+)$.*^\1$",
     "artifacts": r"disks\.txt",
-    "search": r"^ +psql: connection refused$",
+    "tasks#Search in output": r"^ +psql: connection refused$",
     "schedules": r"At 02:30 every day",
     "coming-from": r"scheduleId: backup",
 }
@@ -25,7 +25,9 @@ PRINTED = {
 def test_the_first_example_of_a_page_works(tmp_path: Path, own_site: Site) -> None:
     own_site.join("web1")
     with open_shell(tmp_path, own_site.server.env | {"COLUMNS": "200"}) as shell:
-        for page, expected in PRINTED.items():
-            example = re.findall(r"```sh\n(.*?)```", (ROOT / f"docs/{page}.md").read_text(), re.DOTALL)[0]
+        for place, expected in PRINTED.items():
+            page, _, heading = place.partition("#")
+            text = (ROOT / f"docs/{page}.md").read_text().partition(f"# {heading}")[2]
+            example = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)[0]
             printed = shell.run(f'(set -e\n{example}); echo "exit code $?"', within=180)
             assert re.search(expected + r".*exit code 0\n\Z", printed, re.DOTALL | re.MULTILINE), printed

@@ -50,7 +50,7 @@ def test_the_rundeck_example_goes_machine_by_machine_and_stops_at_a_failure(tmp_
 
 
 def test_a_cron_line_keeps_its_fields_through_an_edit_and_the_move_to_git(tmp_path: Path, own_site: Site) -> None:
-    first, again, to_git, _refusal = blocks("crontab", "Import a crontab")
+    first, again, to_git = blocks("crontab", "Import a crontab")
     with open_shell(tmp_path, own_site.server.env) as shell, own_site.client() as client:
         run(shell, "crontab() { echo '30 2 1 1 * backup'; echo '0 4 1 1 * rotate'; }\n" + first)
         imported = client.schedule("backup")

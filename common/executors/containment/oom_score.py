@@ -2,6 +2,9 @@
 
 A process inherits its oom_score_adj (proc(5)), and raising it needs no privileges. The agent raises it after the start:
 doing so between fork and exec would need a slow fork, and raising its own would make the agent the victim.
+
+A service that a task starts inherits the raised value. A program that it starts with sudo may not get it, unless the
+agent runs as root.
 """
 
 import os

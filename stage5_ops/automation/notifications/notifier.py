@@ -1,4 +1,9 @@
-"""Notifier: sends notifications, and tries again for a day if a receiver does not take them."""
+"""Notifier: sends notifications, and tries again for a day if a receiver does not take them.
+
+Each receiver has one queue for the runs of each project, and one for that project's problems. A receiver in a secret
+has separate queues for each job. A queue sends its next message only when the previous one was accepted or given up,
+so that "works again" can't arrive before "failed". Tests and the message `store-down` are sent without a queue.
+"""
 
 import json
 import logging

@@ -1,4 +1,16 @@
-"""ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts."""
+"""ChatRateLimiter: keeps all task-managers together below the rate of each chat, and combines bursts.
+
+A burst is a period in which many jobs send messages to one chat or mailbox. The messages of the first five jobs are
+sent immediately. The first summary follows after the rate's `refill`, and further ones after the PAUSES, so no message
+waits longer than the last pause. The burst ends when no further job has sent a message for that long. Successes and
+reminders don't prolong it, and a restart of the server does not make a message wait longer.
+
+Only a job's first message counts towards a burst, so that one unstable job does not delay the others. Its second and
+third are sent immediately, unless more than five jobs have also sent that many. From its fourth on, or from its second
+during a burst of more than five jobs, its messages go into separate summaries, which all such jobs share. A schedule
+without a job counts as one job. So does any other task or workflow, together with its retries and subtasks.
+scripts/lanes.lua does the counting.
+"""
 
 from collections.abc import Mapping
 from hashlib import sha256

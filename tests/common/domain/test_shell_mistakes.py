@@ -198,6 +198,6 @@ def test_the_comment_that_a_warning_names_turns_it_off(task: dict[str, Any]) -> 
 
 
 def test_the_manual_lists_each_kind() -> None:
-    page = (ROOT / "docs/reference/task-rules.md").read_text()
-    section = page.partition("## Text that is meant")[2].partition("\n## ")[0]
+    page = (ROOT / "docs/tasks.md").read_text()
+    section = page.partition("## Mistakes that dts refuses")[2].partition("\n## ")[0]
     assert re.findall(r"^\| `(.+?)`", section, re.MULTILINE) == list(Kind)

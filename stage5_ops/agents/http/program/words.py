@@ -1,6 +1,10 @@
 """Searches an answer for the words of `expect.text`.
 
 The content decides whether an answer is JSON or markup, because applications often send a wrong Content-Type.
+
+Words count in the visible text of HTML or XML, and in the decoded values of JSON. They don't count in a tag, a script,
+a style, a comment, a hidden element or a key, or if they span two cells, paragraphs or lines. Style sheets are not
+read. Words that contain markup themselves, like `<state>OK</state>`, must be in the answer exactly as written.
 """
 
 import json

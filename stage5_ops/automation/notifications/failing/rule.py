@@ -1,7 +1,16 @@
 """The rule: a receiver gets a message when its last one about a job is no longer true.
 
 Each function changes the records of a run and of its job, and returns the event for each receiver, or ''. A run that
-counts for no job is given an empty record in that place. docs/notifications.md describes the rule.
+counts for no job is given an empty record in that place. docs/notifications.md has an example.
+
+- A schedule reports each kind of cause once, and at most MOST_CAUSES kinds, until it recovers. A run that no schedule
+  has caused always reports its own failure.
+- A retry that fails again is reported only if its cause, its error or its last line of output is different.
+- The newest run decides whether a job is failing. If Monday's run is retried successfully after Tuesday's has failed,
+  the job has not recovered.
+- A schedule recovers with its next success, or with a manual run that has the same parameters, not counting dates.
+- A follower or a child run that keeps failing is in no reminder, so it reports its failure again once a day.
+- A receiver whose URL, header or secret has changed gets the next failure, even if that was already reported.
 """
 
 from collections.abc import Sequence

@@ -168,7 +168,7 @@ def test_searches_work_if_the_user_may_not_create_the_extension(
         store_examples(tables)
         assert "searches in output will be slow" in caplog.text
         assert {text: ids(search(tables, text)) for text in FOUND} == FOUND
-        # The statements of docs/search.md.
+        # The statements of docs/tasks.md.
         admin.execute("CREATE EXTENSION pg_trgm")
         admin.execute("CREATE INDEX CONCURRENTLY output_texts_index ON output_texts USING gin (words gin_trgm_ops)")
         assert TextSearch(tables, SearchRequest("连接", Query(), quick=True)).candidates(5, "")[1] == ""
