@@ -67,7 +67,7 @@ pictures: linux $(DEV) ## replace the pictures of the README and the manual, in 
 		tests/stage5/console/test_screenshots.py::test_the_pictures_can_be_made \
 		tests/tools/demo/terminal/test_projector_page.py::test_the_picture_of_the_bus_shows_a_backlog_that_nobody_reads
 
-reference: $(DEV) ## rewrite the generated tables in docs/ from the code
+reference: $(DEV) ## rewrite the generated tables in the Markdown files from the code
 	@$(BIN)/python -m tests.reference
 
 fmt: $(DEV) ## format the code and mend what can be mended by itself

@@ -33,14 +33,17 @@ ROOT = Path(__file__).parents[2]
 BUILD = ROOT / "build" / "docs"
 SOURCE = BUILD / "source"
 FILES = (
-    "*.md",
+    "README*.md",
+    "CHANGELOG.md",
     "LICENSE",
-    "docs/**/*.md",
+    "docs/*.md",
+    "docs/reference/*.md",
     "docs/images/*",
     "stage*_*/README*.md",
     "common/README*.md",
     "dts_client/README.md",
 )
+"""What the site has. A link to any other Markdown file, like one for contributors, becomes plain text."""
 DEMO_HEADING = re.compile(r"^## .*(demo|演示)\n", re.MULTILINE)
 
 MERMAID_VERSION = "12.4.0"

@@ -1,1 +1,1 @@
-"""Three assignments for students; docs/homework.md describes them. Their tests fail until they are solved."""
+"""Three assignments for students; README.md describes them. Their tests fail until they are solved."""

@@ -1,4 +1,4 @@
-"""Grades the assignments of docs/homework.md. Run it in your clone: `python -m examples.homework.grade class/*`."""
+"""Grades the assignments of README.md. Run it in your clone: `python -m examples.homework.grade class/*`."""
 
 import os
 import re

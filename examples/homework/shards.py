@@ -1,4 +1,4 @@
-"""Assignment 1 of docs/homework.md. Change this file."""
+"""Assignment 1 of README.md. Change this file."""
 
 from common.contracts import Candidate, Candidates
 from common.domain.task import Task

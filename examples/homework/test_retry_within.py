@@ -1,4 +1,4 @@
-"""Assignment 3 of docs/homework.md. Make these tests pass, from the first to the last."""
+"""Assignment 3 of README.md. Make these tests pass, from the first to the last."""
 # ruff: noqa: D103, S101
 
 from typing import Any
@@ -122,7 +122,7 @@ def request(content: str = "true", **fields: Any) -> Submission:
     try:
         return Submission.of(content=content, **fields)
     except InvalidTask as error:
-        problem = f"{error}. Declare the field as in step 1 of docs/recipes.md, 'A field of a task'."
+        problem = f"{error}. Declare the field as in step 1 of common/domain/README.md."
     pytest.fail(problem)
 
 

@@ -1,4 +1,4 @@
-"""Assignment 1 of docs/homework.md. Make these tests pass, from the first to the last."""
+"""Assignment 1 of README.md. Make these tests pass, from the first to the last."""
 # ruff: noqa: D103, S101
 
 import json

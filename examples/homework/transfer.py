@@ -1,4 +1,4 @@
-"""Assignment 2 of docs/homework.md. Change this file."""
+"""Assignment 2 of README.md. Change this file."""
 
 from uuid import uuid4
 

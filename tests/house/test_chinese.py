@@ -8,14 +8,12 @@ from typing import Any
 
 import pytest
 
-from tests.support.doc_pages import ROOT, between
+from tests.support.doc_pages import ROOT, between, markdown_files
 
 pytestmark = pytest.mark.long
 
 GLOSSARY = ROOT / "docs/glossary.zh-CN.md"
-PAGES = sorted(
-    page for top in (".", "common", "docs/**", "examples/*", "stage*_*") for page in ROOT.glob(f"{top}/*.zh-CN.md")
-)
+PAGES = [page for page in markdown_files() if page.name.endswith(".zh-CN.md")]
 CATALOGUES = sorted(
     file for top in ("dts_tools", "dts_simulation", "stage*_*") for file in ROOT.glob(f"{top}/**/*zh-CN.toml")
 )
@@ -55,7 +53,7 @@ def test_the_checks_find_mistakes_in_prose_and_leave_code_alone() -> None:
     assert not ENGLISH.search(_without_code("运行 `echo this is a test`"))
 
 
-@pytest.mark.parametrize("name", ["README", "docs/quick-start", "docs/guide", "examples/small-team/README", *IN_STEP])
+@pytest.mark.parametrize("name", ["README", "docs/guide", "examples/small-team/README", *IN_STEP])
 def test_a_chinese_page_has_the_commands_and_output_of_the_english_one(name: str) -> None:
     """Other tests run those of the English page."""
     english, chinese = (ROOT / f"{name}.md").read_text(), (ROOT / f"{name}.zh-CN.md").read_text()

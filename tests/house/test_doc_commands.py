@@ -24,10 +24,9 @@ IN_A_NEW_PYTHON = ("stage1_mvp/README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
 WITH_SHORT_LEASES = (
     "README.md",
-    "docs/quick-start.md",
-    *(f"{stage}/README.md" for stage in ("stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops")),
+    *(f"{stage}/README.md" for stage in ("stage1_mvp", "stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops")),
 )
-OTHERS = ("docs/logging.md", "stage1_mvp/README.md")
+OTHERS = ("docs/logging.md",)
 
 
 @pytest.mark.parametrize("name", [*OTHERS, *(pytest.param(one, marks=pytest.mark.timed) for one in WITH_SHORT_LEASES)])

@@ -4,14 +4,13 @@ import re
 from collections.abc import Iterator
 from pkgutil import resolve_name
 
-from tests.support.doc_pages import ROOT
+from tests.support.doc_pages import ROOT, markdown_files
 
 PACKAGE = r"(?:common|dts_(?:client|simulation|start|tools)|stage[1-5]_(?:mvp|zk|kafka|api|ops))"
 DOTTED_NAME = re.compile(rf"(?<![\w./-]){PACKAGE}(?:\.\w+)+(?::\w+)?")
 FROM_IMPORT = re.compile(rf"\bfrom ({PACKAGE}(?:\.\w+)*) import (\([^)]*\)|[\w ,]+)")
-PAGES = ("docs/**/*.md", "README*.md", "[!.]*/README*.md", "examples/**/*.md", "examples/**/*.py", "examples/**/*.yaml")
-UPGRADE_STEPS = ROOT / "docs/reference/upgrade-steps.md"
-"""It also names what was removed."""
+PAGES = [*markdown_files(), *ROOT.glob("examples/**/*.py"), *ROOT.glob("examples/**/*.yaml")]
+NAME_WHAT_WAS_REMOVED = {ROOT / "CHANGELOG.md", ROOT / "docs/reference/upgrade-steps.md"}
 
 
 def names_in(text: str) -> Iterator[str]:
@@ -37,7 +36,7 @@ def test_dotted_names_and_imports_are_found() -> None:
 
 
 def test_every_documented_name_resolves() -> None:
-    pages = {page for pattern in PAGES for page in ROOT.glob(pattern)} - {UPGRADE_STEPS}
+    pages = set(PAGES) - NAME_WHAT_WAS_REMOVED
     shown = {(str(page.relative_to(ROOT)), name) for page in pages for name in names_in(page.read_text())}
     assert ("docs/reference/dts_client.md", "dts_client.Client") in shown
     assert [(page, name) for page, name in sorted(shown) if not resolves(name)] == []

@@ -1,4 +1,4 @@
-"""The assignments of docs/homework.md have the tests that the page counts, and those fail where the work is missing."""
+"""The assignments have the tests that their README counts, and those fail where the work is missing."""
 
 import difflib
 import os
@@ -13,7 +13,7 @@ from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
 
-PAGES = [(ROOT / "docs" / name).read_text() for name in ("homework.md", "homework.zh-CN.md")]
+PAGES = [(ROOT / "examples/homework" / name).read_text() for name in ("README.md", "README.zh-CN.md")]
 ASSIGNMENTS = ["shards", "transfer", "retry_within"]
 """In the order of the page."""
 MISSING_WORK = {

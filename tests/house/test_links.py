@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.doc_pages import ROOT
+from tests.support.doc_pages import ROOT, markdown_files
 
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/*.md"), *ROOT.glob("common/*.md")])
+PAGES = markdown_files()
 LINK = re.compile(r"\]\((?!https?://|#)([^)#]+)(?:#[^)]*)?\)")
 CODE_PATH = re.compile(r"`((?:benchmarks|common|docs|dts_tools|tests|stage\d_\w+)/[\w./-]*)`")
 

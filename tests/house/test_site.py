@@ -16,7 +16,8 @@ from dts_tools.learning_path.reading import reading_guide
 from dts_tools.manual.chinese import join_lines
 from dts_tools.manual.links import broken_links
 from dts_tools.manual.recordings import record_demos
-from dts_tools.manual.site import extend_pages, navigation
+from dts_tools.manual.site import FILES, extend_pages, navigation
+from stage5_ops.console.manual import manual_html
 from tests.support.doc_pages import ROOT
 
 pytestmark = pytest.mark.long
@@ -39,6 +40,13 @@ def test_the_site_has_a_tab_for_each_path_and_every_page_once() -> None:
     pages = re.findall(r"[\w./-]+\.md", str(tabs))
     listed = [page for pages in manual.groups().values() for page in pages]
     assert len(pages) == len(set(pages)) == len(["README", *manual.INDEXES, *listed])
+
+
+def test_neither_the_site_nor_the_console_links_to_a_page_for_contributors() -> None:
+    copied = {file for pattern in FILES for file in ROOT.glob(pattern)}
+    for link in ("../CONTRIBUTING.md", "adr/README.md", "../tests/README.md", "../common/store/README.md"):
+        assert (ROOT / "docs" / link).resolve(strict=True) not in copied
+        assert manual_html(f"[text]({link}#part)", "architecture").strip() == "<p>text</p>"
 
 
 def test_the_reference_has_every_public_name_of_the_client() -> None:
@@ -116,6 +124,7 @@ def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_p
             "[providers](../common/rpc/providers.py.md#line-providers-7)",
         ),
         ("[a folder](../common/rpc/)", "a folder"),
+        ("[for contributors](../tests/README.md#ci)", "for contributors"),
         ("[missing](../common/rpc/missing.py)", "[missing](../common/rpc/missing.py)"),
     ],
 )

@@ -1,4 +1,4 @@
-"""`make reference`: rewrites the generated tables in docs/ from the code."""
+"""`make reference`: rewrites the generated tables in all Markdown files from the code."""
 
 import click
 

@@ -7,9 +7,9 @@ committed, so `dts docs` and a repository browser show it without a build.
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from tests.support.doc_pages import ROOT
+from tests.support.doc_pages import markdown_files
 
-PAGES = sorted([*ROOT.glob("docs/**/*.md"), *ROOT.glob("stage*_*/README*.md")])
+PAGES = markdown_files()
 _START, _END = "<!-- make reference", "<!-- /reference -->"
 _BLOCK = re.compile(rf"^{_START}: ([\w -]+) -->\n.*?^{_END}$", re.MULTILINE | re.DOTALL)
 

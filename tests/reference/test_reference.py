@@ -1,4 +1,4 @@
-"""The generated tables in docs/ match the code."""
+"""The generated tables in all Markdown files match the code."""
 
 import re
 
@@ -11,7 +11,7 @@ START, END = "<!-- make reference: loud hello -->\n", "<!-- /reference -->\n"
 
 
 def test_no_generated_table_is_stale() -> None:
-    stale = [page.name for page in PAGES if (text := page.read_text()) != regenerated(text, GENERATORS)]
+    stale = [str(page) for page in PAGES if (text := page.read_text()) != regenerated(text, GENERATORS)]
     assert stale == [], "run `make reference`, and commit its changes"
 
 

@@ -1,4 +1,4 @@
-"""`POST /agent/v1/join`: an agent exchanges a join token for a name. See `dts docs agent-protocol`."""
+"""`POST /agent/v1/join`: an agent exchanges a join token for a name. See stage5_ops/agents/gateway/README.md."""
 
 from pydantic import ConfigDict, Field
 

@@ -1,1 +1,1 @@
-"""The messages that agents and the server exchange over HTTP; see docs/reference/agent-protocol.md."""
+"""The messages that agents and the server exchange over HTTP; see stage5_ops/agents/gateway/README.md."""

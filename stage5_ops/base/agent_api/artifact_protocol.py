@@ -1,4 +1,4 @@
-"""The requests with which agents transfer artifacts, bundles and values; see `dts docs agent-protocol`.
+"""The requests with which agents transfer artifacts, bundles and values; see stage5_ops/agents/gateway/README.md.
 
 The files of an attempt are joined in the order of their list, and that stream is cut into pieces. So a thousand small
 files take a few requests. Joined agents send these requests to a task-api, direct agents to a task-manager.

@@ -1,4 +1,4 @@
-"""The refusals that a joined agent can get; see docs/reference/agent-protocol.md."""
+"""The refusals that a joined agent can get; see stage5_ops/agents/gateway/README.md."""
 
 from common.domain.errors import Rejected, Unavailable, Unready
 

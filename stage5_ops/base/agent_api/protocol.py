@@ -1,4 +1,4 @@
-"""The requests and answers between a joined agent and its server; see docs/reference/agent-protocol.md.
+"""The requests and answers between a joined agent and its server; see stage5_ops/agents/gateway/README.md.
 
 Both sides use this module, so it imports neither Flask nor Redis. Every request is a POST of one JSON object. Unknown
 fields are ignored. conversion.py converts between these models and the domain's types; errors.py has the refusals.

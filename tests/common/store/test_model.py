@@ -34,7 +34,7 @@ from tests.support.store_invariants import Snapshot, contradictions_in, members_
 from tests.support.task_driver import millis
 
 ROUNDS = os.environ.get("MODEL_ROUNDS", "")
-"""'20000x60' runs this many examples with this many steps, and different ones each time (see docs/test-suite.md)."""
+"""'20000x60' runs this many examples with this many steps, and different ones each time (see tests/README.md)."""
 EXAMPLES, STEPS = map(int, (ROUNDS or "100x30").split("x"))
 
 LIMITS = Limits(pending=4, lost=2, longest_backoff=3000)

@@ -1,1 +1,1 @@
-"""Bookmarks: names for links. The example of a plug-in in docs/recipes.md."""
+"""Bookmarks: names for links. The example of a plug-in in tests/plugins/README.md."""

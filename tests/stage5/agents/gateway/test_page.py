@@ -1,4 +1,4 @@
-"""docs/reference/agent-protocol.md agrees with the code."""
+"""stage5_ops/agents/gateway/README.md agrees with the code."""
 
 import json
 import re
@@ -15,7 +15,7 @@ from stage5_ops.base.agent_api.protocol import JOIN, Call, SharedNeeds
 from tests.stage5.agents.gateway.rig import INFO, Rig
 from tests.support.doc_pages import ROOT
 
-PAGE = (ROOT / "docs/reference/agent-protocol.md").read_text()
+PAGE = (ROOT / "stage5_ops/agents/gateway/README.md").read_text()
 EXAMPLES = dict(re.findall(r"<!-- example: (.+?) -->\n```json\n(.*?)```", PAGE, re.DOTALL))
 
 
@@ -33,7 +33,7 @@ def test_the_examples_of_a_task_and_an_error_are_what_the_server_sends(rig: Rig)
     agent = rig.agent("db1")
     (grant,) = agent.ask("start", attempts=[agent.assigned("a")])["grants"]
     advice = (
-        'add the field to the task in the example "start answer" in docs/reference/agent-protocol.md or, '
+        'add the field to the task in the example "start answer" in stage5_ops/agents/gateway/README.md or, '
         "if agents don't need it, to FOR_THE_SERVER in stage5_ops/base/agent_api/conversion.py, "
         'and declare it with read_by="servers"'
     )
@@ -49,5 +49,5 @@ def test_the_tables_have_every_error_limit_and_feature() -> None:
     assert limits == [(str(lane.at_once), f"{lane.rate:,}") for lane in LANES]
     cells = re.findall(r"^\| (`.*?`) \|", PAGE.partition("## Versions")[2], re.MULTILINE)
     features = fields_lacking({"fields": "", "joined": "1"}) - STORED_BY_AGENT | {GUESTS, STRICT_HTTP, "progress"}
-    advice = 'add the field to the table under "Versions" in docs/reference/agent-protocol.md'
+    advice = 'add the field to the table under "Versions" in stage5_ops/agents/gateway/README.md'
     assert set(re.findall(r"`(.+?)`", " ".join(cells))) == features, advice

@@ -1,4 +1,4 @@
-"""An agent that knows only docs/reference/agent-protocol.md works with a real server."""
+"""An agent that knows only stage5_ops/agents/gateway/README.md works with a real server."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""An agent written only from docs/reference/agent-protocol.md, with the standard library: tiny_agent.py URL TOKEN NAME.
+"""An agent written only from the gateway's README, with the standard library: tiny_agent.py URL TOKEN NAME.
 
 It runs one command at a time. Its fence is the timer that kills the command; a real one also works if the agent dies.
 """
