@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
+from importlib.util import find_spec
 from pkgutil import resolve_name
 
 from tests.support.doc_pages import ROOT, markdown_files
@@ -23,6 +25,13 @@ def names_in(text: str) -> Iterator[str]:
 
 
 def resolves(name: str) -> bool:
+    # Lua's `require` takes dotted names too.
+    if (ROOT / f"{name.replace('.', '/')}.lua").is_file():
+        return True
+    # A module is only looked for, because some, like the solutions of the course, run when they are imported.
+    with suppress(ImportError, ValueError):
+        if find_spec(name):
+            return True
     try:
         resolve_name(name)
     except ImportError, AttributeError:
@@ -33,6 +42,11 @@ def resolves(name: str) -> bool:
 def test_dotted_names_and_imports_are_found() -> None:
     text = "`common.clock.Clock`, a.common.b, common/x.py\nfrom dts_client import (\n  Client as C,  # a, b\n  Task,\n)"
     assert list(names_in(text)) == ["common.clock.Clock", "dts_client.Client", "dts_client.Task"]
+
+
+def test_a_missing_module_or_attribute_does_not_resolve() -> None:
+    assert not resolves("common.no_such_module")
+    assert not resolves("common.clock.NoSuchClock")
 
 
 def test_every_documented_name_resolves() -> None:
