@@ -187,7 +187,7 @@ def test_every_command_is_either_run_as_on_macos_or_refused_there() -> None:
 
 
 def test_the_documentation_names_the_commands_that_need_linux() -> None:
-    rows = [row for row in (ROOT / "docs/platforms.md").read_text().splitlines() if row.endswith("| no |")]
+    rows = [row for row in (ROOT / "docs/install.md").read_text().splitlines() if row.endswith("| no |")]
     assert set(re.findall(r"`dts ([a-z ]+)`", "".join(rows))) == set(LINUX_ONLY)
 
 

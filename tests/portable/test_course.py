@@ -63,4 +63,4 @@ def test_the_end_of_the_course_names_the_steps_that_were_left_out(tmp_path: Path
     (tmp_path / ".learn.json").write_text(json.dumps({"passed": passed}))
     output = run_all(["learn --lang en"], tmp_path)["learn --lang en"][1]
     assert re.findall(r"Step (\S+) is left out", output) == left_out
-    assert f"all steps except {' and '.join(left_out)}," in (ROOT / "docs/platforms.md").read_text()
+    assert f"all steps except {' and '.join(left_out)}," in (ROOT / "docs/install.md").read_text()

@@ -71,7 +71,7 @@ spec:
           resources:
             # Enough for four tasks at once, because they run in this container. When one task exceeds the limit, the
             # whole container is killed, unless the node's kubelet has `singleProcessOOMKill: true` (Kubernetes 1.32).
-            # The agent logs a warning on other nodes. See `dts docs deployment`.
+            # The agent logs a warning on other nodes. See stage5_ops/deploy/README.md.
             requests: {cpu: "1", memory: 1Gi}
             limits: {memory: 2Gi}
           securityContext:

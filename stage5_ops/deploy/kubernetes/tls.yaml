@@ -1,5 +1,6 @@
 # A patch that turns on TLS for RPC and for the API, which secrets need. The steps in kustomization.yaml enable it.
-# Pods with and without it can't call each other, so don't add it to a running installation: see `dts docs deployment`.
+# Pods with and without it can't call each other, so don't add it to a running installation:
+# see stage5_ops/deploy/README.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -93,7 +93,7 @@ class Api:
 
 
 def test_a_team_follows_the_page_and_loses_nothing_to_a_kill(host: ContainerHost) -> None:
-    (bare,) = re.findall(r"^docker run .*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    bare = blocks("Try it")[0].splitlines()[0]
     log = start(host, bare)
     assert f"Console:      {URL} " in log
     token = host.run(re.findall(r"Admin token: +(.*)", log)[0]).strip()
@@ -148,7 +148,7 @@ def test_a_team_follows_the_page_and_loses_nothing_to_a_kill(host: ContainerHost
 
 
 def test_the_defaults_leak_nothing_and_a_stop_waits(host: ContainerHost) -> None:
-    (bare,) = re.findall(r"^docker run .*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    bare = blocks("Try it")[0].splitlines()[0]
     host.run(re.findall(r"docker exec \w+ dts login .*", start(host, bare))[0])
     dts = "docker exec -i dts dts"
     assert "at least 6 bytes" in host.run(f"! echo short | {dts} secret add pin --any-task 2>&1")

@@ -1,4 +1,4 @@
-"""Runs the procedures for Redis in the docs (backup, deployment, security), and restarts the servers afterwards."""
+"""Runs the procedures for Redis in the manual and in deploy/redis/README.md, and restarts the servers afterwards."""
 
 import shutil
 from collections.abc import Iterator
@@ -23,6 +23,8 @@ from tests.support.sentinels import PROFILES
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("redis-cli")]
 
+README = "stage5_ops/deploy/redis/README.md"
+
 
 @pytest.fixture(params=PROFILES)
 def binary(request: pytest.FixtureRequest, binary_of: BinaryOf) -> Path:
@@ -36,7 +38,7 @@ def durable(profile: str, servers: str, binary_of: BinaryOf, tmp_path: Path) -> 
 
 
 def create_the_user(there: RedisDeployment) -> None:
-    there.follow(section("security.md", "A Redis user for dts"))
+    there.follow(section("docs/security.md", "A Redis user for dts"))
     there.set(DTS_REDIS_USER="dts", DTS_REDIS_PASSWORD=PASSWORDS["PASSWORD"])
 
 
@@ -82,13 +84,13 @@ def doctor(there: RedisDeployment, check: str) -> list[str]:
 )
 def test_a_backup_is_restored_and_survives_a_restart(durable: RedisDeployment, disks: str) -> None:
     create_the_user(durable)
-    durable.follow(section("security.md", "The user default"))
+    durable.follow(section(README, "The user default"))
     store(durable, "before")
     assert may_lead(durable, epoch=900)
     assert not may_lead(durable, epoch=1)
-    durable.follow(section("backup.md", "Fetch a snapshot"))
+    durable.follow(section(README, "Fetch a snapshot"))
     store(durable, "after")
-    restore = section("backup.md", "Load a snapshot")
+    restore = section(README, "Load a snapshot")
     durable.follow(restore[:3])
     if disks == "lost":
         for machine in durable.machines:
@@ -110,11 +112,11 @@ def test_a_damaged_backup_replaces_nothing(binary: Path, tmp_path: Path) -> None
     with site(binary, tmp_path, DURABLE) as there:
         create_the_user(there)
         store(there, "before")
-        there.follow(section("backup.md", "Fetch a snapshot"))
+        there.follow(section(README, "Fetch a snapshot"))
         store(there, "after")
         there.shell.run('truncate --size=-100 "$BACKUP"')
         with pytest.raises(AssertionError, match="RDB ERROR DETECTED"):
-            there.follow(section("backup.md", "Load a snapshot"))
+            there.follow(section(README, "Load a snapshot"))
         there.crash_and_restart()
         assert stored(there) == {"before", "after"}
 
@@ -124,7 +126,7 @@ def test_the_doctor_warns_if_redis_has_ignored_the_backup(binary: Path, tmp_path
         (machine,) = there.machines
         create_the_user(there)
         store(there, "before")
-        there.follow(section("backup.md", "Fetch a snapshot"))
+        there.follow(section(README, "Fetch a snapshot"))
         machine.stop()
         there.shell.run(f'rm -r {machine.data}/appendonlydir; cp "$BACKUP" {machine.data}/dump.rdb')
         there.crash_and_restart()
@@ -137,8 +139,8 @@ def test_the_doctor_warns_if_redis_has_ignored_the_backup(binary: Path, tmp_path
 def test_users_and_passwords_are_changed_without_losing_anything(durable: RedisDeployment) -> None:
     store(durable, "first")
     create_the_user(durable)
-    durable.follow(section("security.md", "The user default"))
-    add, remove = section("security.md", "Change the password of dts in Redis")
+    durable.follow(section(README, "The user default"))
+    add, remove = section(README, "Change the password of dts in Redis")
     durable.follow([add])
     durable.crash_and_restart()
     store(durable, "second")
@@ -181,7 +183,7 @@ def test_a_disabled_default_is_refused_until_it_is_mended(binary_of: BinaryOf, t
         with there.client() as client, pytest.raises(UnsafeServer, match="don't restart Redis"):
             check_server_safety(client, "durable")
         there.shell.run('redis-cli() { REDISCLI_AUTH=$ADMIN_PASSWORD command redis-cli --user admin "$@"; }')
-        there.follow(section("security.md", "The user default"))
+        there.follow(section(README, "The user default"))
         there.crash_and_restart()
         assert stored(there) == {"task"}
         with there.client() as client:
@@ -191,7 +193,7 @@ def test_a_disabled_default_is_refused_until_it_is_mended(binary_of: BinaryOf, t
 def test_turning_on_the_append_only_file_keeps_the_data(binary: Path, tmp_path: Path) -> None:
     with site(binary, tmp_path, ["appendonly no", "maxmemory-policy allkeys-lru"]) as there:
         store(there, "before")
-        there.follow(section("deployment.md", "Turn on the append-only file"))
+        there.follow(section("docs/deployment.md", "Turn on the append-only file"))
         store(there, "after")
         there.crash_and_restart()
         assert stored(there) == {"before", "after"}

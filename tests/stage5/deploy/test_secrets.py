@@ -19,7 +19,6 @@ from tests.conftest import OwnRedis
 from tests.stage5.agents.joined.machines import Network
 from tests.stage5.deployment_files import DEPLOY, documents, variables
 from tests.stage5.roles import roles
-from tests.support.doc_pages import ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.needs("root", "ip", "openssl", "curl")]
 
@@ -41,7 +40,7 @@ def compose(_folder: Path) -> tuple[RoleSettings, str]:
 
 
 def systemd(folder: Path) -> tuple[RoleSettings, str]:
-    manual = (ROOT / "docs/deployment.md").read_text()
+    manual = (DEPLOY / "systemd/README.md").read_text()
     create_ca, issue = re.findall(r"^openssl req .*", manual, re.MULTILINE)
     shell(create_ca, folder)
     example = variables(DEPLOY / "systemd/dts.env.example")
