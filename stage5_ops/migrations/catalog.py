@@ -1,7 +1,7 @@
 """The numbered list of migrations.
 
 To add one, write its file in `store/`, append it here, raise FORMAT in common/features/upgrades/formats.py and
-FIRST_RELEASE_OF_FORMAT in common/features/stage5/outdated_agents.py, and describe it in docs/reference/formats.md.
+FIRST_RELEASE_OF_FORMAT in common/features/stage5/outdated_agents.py, and describe it in docs/upgrade.md.
 
 A migration must be safe to repeat, also on data that has the new format already. A process can be killed at any line,
 and the next start then runs the same migration from its beginning. It must also work in a full store.

@@ -12,7 +12,7 @@ PACKAGE = r"(?:common|dts_(?:client|simulation|start|tools)|stage[1-5]_(?:mvp|zk
 DOTTED_NAME = re.compile(rf"(?<![\w./-]){PACKAGE}(?:\.\w+)+(?::\w+)?")
 FROM_IMPORT = re.compile(rf"\bfrom ({PACKAGE}(?:\.\w+)*) import (\([^)]*\)|[\w ,]+)")
 PAGES = [*markdown_files(), *ROOT.glob("examples/**/*.py"), *ROOT.glob("examples/**/*.yaml")]
-NAME_WHAT_WAS_REMOVED = {ROOT / "CHANGELOG.md", ROOT / "docs/reference/upgrade-steps.md"}
+NAME_WHAT_WAS_REMOVED = {ROOT / "CHANGELOG.md"}
 
 
 def names_in(text: str) -> Iterator[str]:

@@ -11,6 +11,7 @@ from dts_tools.doctor.rules import RULES
 from stage4_api.api.app import ROUTES
 from tests.reference.blocks import table
 from tests.reference.commands import commands, options
+from tests.reference.limits import limits
 from tests.reference.settings import settings
 from tests.reference.stages import design, excerpts
 from tests.stage5.metric_catalogue import all_metrics
@@ -32,7 +33,11 @@ def keys() -> str:
 
 def routes() -> str:
     rows = [
-        (f"`{route.method} {route.path}`", route.role.name.lower() if route.role is not None else "–", route.text)
+        (
+            f"`{route.method} {route.path}`",
+            route.role.name.lower() if route.role is not None else "–",
+            re.split(r"(?<=\.) ", route.text)[0],
+        )
         for route in sorted(ROUTES, key=lambda route: (route.path, route.method))
     ]
     return table(("request", "role", "does"), rows)
@@ -79,6 +84,7 @@ GENERATORS: dict[str, Callable[..., str]] = {
         excerpts,
         invariants,
         keys,
+        limits,
         metrics,
         options,
         routes,

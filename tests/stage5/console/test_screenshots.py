@@ -10,7 +10,6 @@ import pytest
 from selenium.webdriver import Chrome
 
 from dts_tools.lab.until import until
-from stage5_ops.system.pages.blueprint import PAGES
 from tests.stage5.console.page import PATIENCE, POLL_INTERVAL, Page
 from tests.stage5.console.sample_system import sample_console
 
@@ -33,16 +32,12 @@ PICTURES = {
 """The name of each picture: path, language, and colour scheme."""
 
 
-def test_the_manual_shows_all_pictures_and_names_all_pages() -> None:
+def test_the_manual_shows_all_pictures() -> None:
     text = (DOCS / "console.md").read_text()
     response = set(re.findall(r"\]\(images/console-([\w-]+)\.webp\)", text))
     stored = {one.stem.removeprefix("console-"): one.stat().st_size for one in DOCS.glob("images/console-*")}
     assert response == set(stored) == set(PICTURES)
     assert max(stored.values()) <= LARGEST
-    menu = {page.path for page in PAGES if page.method == "GET" and re.fullmatch(r"/[a-z-]*", page.path)}
-    table = (DOCS / "reference/pages.md").read_text()
-    named = set(re.findall(r"^\| [^|]+ \| `(/[a-z-]*)` \|", table, re.MULTILINE))
-    assert menu - {"/login", "/language", "/tasks", "/workflows"} == named
 
 
 @pytest.fixture
