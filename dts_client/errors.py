@@ -79,6 +79,9 @@ class TaskStopped(SystemExit):
 
     It is raised once, and only in the function's thread. A long call of C code delays it. If the application has its
     own handler of SIGTERM, that runs instead. The process then ends with the function, without `atexit` handlers.
+
+    The clean-up has DTS_GRACE seconds. Leaving `with ThreadPoolExecutor()` waits for its threads, so put `try` and
+    `finally` inside that block. A child process of `subprocess.run` also gets SIGTERM, and may use 80 % of the time.
     """
 
     def __init__(self, code: int = 143) -> None:

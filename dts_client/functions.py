@@ -233,6 +233,10 @@ def submittable(function: Callable[..., Any] | None = None, /, *, client: Client
 
     `fields` are those of its tasks, like `@submittable(retries=3, timeout=60)`. Without a `client`, tasks are sent to
     DTS_API_URL with DTS_API_TOKEN. To share options: `task = submittable(timeout=60)`, then `@task(retries=3)`.
+
+    Without `files`, the agent imports the module from its working directory, its PYTHONPATH or its packages.
+    It imports those in its DTS_PRELOAD only once, and starts each call as a copy of that process. So a value that
+    such a module computes during its import, like a UUID, is the same in all calls.
     """
     if function is not None:
         check_shared(fields, getattr(function, "__qualname__", "submittable"))

@@ -71,7 +71,11 @@ _ITEM = _Parameter("item")
 
 
 def param(name: str) -> Any:
-    """Return a placeholder for a parameter of the job, as an argument of a step: `urls.step(param("day"))`."""
+    """Return a placeholder for a parameter of the job, as an argument of a step: `urls.step(param("day"))`.
+
+    The value is converted to the argument's annotation if that is `date`, `Decimal`, a set or an enum.
+    If a run leaves out an optional parameter, the function gets its own default.
+    """
     return _Parameter(name)
 
 
@@ -80,6 +84,9 @@ class Step(Placeholder, Composed, Generic[R_co]):
 
     As an argument of another step, or in a list that is one, it stands for its result.
     The last step stands for the whole workflow.
+
+    `after` and `options` return copies, and a workflow is refused if it has a step of which a copy was made.
+    Several copies of one step all run. To run a call both with and without a change, write two steps.
     """
 
     def __init__(
@@ -135,6 +142,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         """Return a copy with other options, like `size.map(urls).options(at_once=20)`. This step stays as it is.
 
         A rollback names its steps in `undoes`: `undeploy.step().options(when="failure", undoes=[deploy])`.
+        A clean-up has `when="always"` instead. Create both before you submit the last step of the work.
         """
         check_options(options, StepOptions.__optional_keys__, self._function)
         if self._items is None and (options.get("at_once") or options.get("stop_after")):
@@ -152,6 +160,7 @@ class Step(Placeholder, Composed, Generic[R_co]):
         """Submit this step, all that it needs and their rollbacks as one workflow, and return the task of this step.
 
         Calls with the same `workflow_id` start one workflow. Raises the errors of `Client.submit_workflow`.
+        That is Refused if the arguments, options or files differ from those of the first call with that id.
         """
         from dts_client.function_task import default_client, function_task
 

@@ -25,6 +25,7 @@ class LocalTasks:
     A function that submits tasks needs `submits` or a token of its own, as on an agent. If your agents pass a token on,
     set their DTS_ENV_PASSTHROUGH in the test too. Threads that a function starts count as part of the test.
     Output goes to the test's output. TASK_FILES is the working directory, and TASK_ARTIFACTS is deleted at the end.
+    Progress changes only when an attempt has ended. Cancelling a workflow never ends its steps with when="always".
     """
 
     def __init__(self) -> None:

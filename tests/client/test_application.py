@@ -1,4 +1,4 @@
-"""Follows docs/application.md, the cookbook and the README's function, with agents that have none of the code."""
+"""Follows the manual's pages for Python programs, and the cookbook, with agents that have none of the code."""
 
 import re
 from collections.abc import Iterator
@@ -16,7 +16,8 @@ from tests.support.quiet_schedules import distant_cron, postponed
 
 pytestmark = pytest.mark.long
 
-FLASK, DJANGO = (ROOT / "docs/application.md").read_text().split("\n## Django\n")
+FLASK = (ROOT / "docs/application.md").read_text()
+DJANGO = (ROOT / "docs/django.md").read_text().split("\n## Workflows with `submittable`\n")[1]
 BLOCK = re.compile(r"`([\w/.]+)`:\n\n```python\n(.*?)^```|^```console\n.*?^```", re.MULTILINE | re.DOTALL)
 """Code for the file that the sentence before it names, or commands with their output."""
 
@@ -61,8 +62,7 @@ def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: S
     follow(postponed(FLASK).replace(":5000", f":{port}").replace("http://127.0.0.1:8080", own_site.url), shell)
 
     first.stop()
-    (token,) = set(re.findall(r"dts_join_\S+", on_the_server(own_site, "agent token")))
-    own_site.wait_for(own_site.agent("second", index).join(own_site.url, token))
+    own_site.join("second", env=index)
     with own_site.client() as client:
         nightly = client.run_schedule("newsletter")
         assert client.result_of(f"{nightly}.count", timeout=120) == 3
@@ -80,12 +80,10 @@ def test_a_flask_application_grows_from_an_empty_folder(own_site: Site, shell: S
     assert shell.run(run, within=180) == "SUCCESS\n"
 
 
-def test_a_django_project_and_the_readmes_function_run_on_an_agent(
-    own_site: Site, shell: Shell, tmp_path: Path
-) -> None:
+def test_a_django_project_and_the_first_function_run_on_an_agent(own_site: Site, shell: Shell, tmp_path: Path) -> None:
     own_site.join("first", env=index_with(tmp_path, "django", "asgiref", "sqlparse"))
     follow(DJANGO, shell)
-    section = (ROOT / "README.md").read_text().split("## Run a Python function")[1].split("\n## ")[0]
+    section = (ROOT / "docs/functions.md").read_text().split("\n## ")[0]
     follow(section, shell)
     assert shell.run(re.findall(r"`(python -c .*?)`", section)[0]) == "4\n[2, 1]\n"
 
@@ -96,7 +94,7 @@ def test_the_recipes_of_the_cookbook_and_the_apis_first_example_work(
 ) -> None:
     own_site.join("first", env=index_with(tmp_path, "sqlalchemy", "greenlet", "typing_extensions"))
     shell.run(f"export DTS_API_URL={own_site.url} DTS_API_TOKEN={own_site.server.token}")
-    recipes = (ROOT / "docs/cookbook.md").read_text().replace("cron='30 2 * * *'", f"cron='{distant_cron()}'")
+    recipes = (ROOT / "examples/cookbook.md").read_text().replace("cron='30 2 * * *'", f"cron='{distant_cron()}'")
     follow(recipes.replace('cron="@hourly"', 'cron="@hourly", paused=True'), shell)
     (example,) = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/rest-api.md").read_text(), re.DOTALL)
     assert re.search(r'"result":"hello.*event: end', shell.run(f"({example})", within=180), re.DOTALL)

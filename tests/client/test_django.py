@@ -143,7 +143,7 @@ def test_a_new_project_runs_its_tasks_on_an_agent_and_in_its_tests(site: Site, t
         env = os.environ | {"DTS_API_URL": site.url, "DTS_API_TOKEN": site.server.token, "DTS_API_CA": site.ca or ""}
         subprocess.run([sys.executable, *words], cwd=tmp_path, env=env, check=True, timeout=240)
 
-    settings, tasks = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    settings, tasks = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)[:2]
     python("-m", "django", "startproject", "mysite", ".")
     with (tmp_path / "mysite/settings.py").open("a") as file:
         file.write(f"{settings}\nTASKS['default']['QUEUES'] = ['default', 'mail']\n")

@@ -23,7 +23,7 @@ def tasks_in(part: Any, files: list[str]) -> Iterator[tuple[str, list[str]]]:
 
 def examples() -> Iterator[tuple[str, list[str]]]:
     """Yield each command with its files."""
-    for text in map(Path.read_text, sorted(ROOT.glob("docs/*.md"))):
+    for text in map(Path.read_text, sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("examples/*.md")])):
         for block in yaml_blocks(text):
             for definition in yaml.safe_load_all(block) if "./" in block else ():
                 yield from tasks_in(definition, [])

@@ -1,4 +1,4 @@
-"""The commands of docs/workflows.md work as typed, on a new server with two machines."""
+"""The commands of docs/workflows.md and examples/rollbacks.md work as typed, on a new server."""
 
 from pathlib import Path
 
@@ -12,9 +12,8 @@ from tests.support.doc_shell import commands_on
 
 @pytest.mark.long
 def test_the_commands_print_what_the_page_shows(tmp_path: Path, own_site: Site) -> None:
-    for name in ("web1", "web2"):
-        own_site.join(name, "role=web")
+    own_site.join("web1")
     with open_shell(tmp_path, own_site.server.env | {"COLUMNS": "200"}) as shell:
-        for typed in commands_on(ROOT / "docs/workflows.md"):
+        for typed in [*commands_on(ROOT / "docs/workflows.md"), *commands_on(ROOT / "examples/rollbacks.md")]:
             seen = shell.run(typed.command, within=180)
             assert typed.fits(seen), f"$ {typed.command}\n--- the page says\n{typed.printed}\n--- it printed\n{seen}"

@@ -33,8 +33,8 @@ def revert(folder: str) -> str:
 
 
 def run_example(folder: Path, client: Client) -> dict[str, Any]:
-    """Run the example of docs/functions.md, and return its variables."""
-    manual = (Path(__file__).parents[3] / "docs/functions.md").read_text()
+    """Run the example of examples/rollbacks.md, and return its variables."""
+    manual = (Path(__file__).parents[3] / "examples/rollbacks.md").read_text()
     program = re.findall(r"```python\n(migration = .*?)```", manual, re.DOTALL)[0]
     functions: list[Any] = [migrate, install, uninstall, revert]
     names = {function.__name__: submittable(client=client)(partial(function, str(folder))) for function in functions}

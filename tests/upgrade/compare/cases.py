@@ -225,7 +225,7 @@ def _as_request(part: Any) -> Any:
 
 
 def _documented_cases() -> Iterator[tuple[str, list[Event]]]:
-    for page in sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("examples/**/*.yaml")]):
+    for page in sorted([*ROOT.glob("docs/*.md"), *ROOT.glob("examples/*.md"), *ROOT.glob("examples/**/*.yaml")]):
         text = page.read_text()
         if definitions := list(_definitions(yaml_blocks(text) if page.suffix == ".md" else [text])):
             for name, events in _manual_cases(str(page.relative_to(ROOT)), definitions):

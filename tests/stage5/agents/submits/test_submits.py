@@ -111,7 +111,7 @@ def check_commands(site: Site, admin: Client, labels: dict[str, str]) -> None:
     options = ["--wait", "--submits", "--include", "greeting", "--label", f"at={labels['at']}"]
     assert site.dts("submit", *options, child).stdout == "hello\n"
 
-    (curl,) = re.findall(r"```sh\n(.*?)```", (HERE.parents[3] / "docs/subtasks.md").read_text(), re.DOTALL)
+    (curl,) = re.findall(r"```sh\n(.*?)```", (HERE.parents[3] / "examples/cookbook.md").read_text(), re.DOTALL)
     for sandbox in (False, True):
         fields = {"labels": labels, "user": "daemon", "sandbox": sandbox, "env": {"TASK_API_URL": "overridden"}}
         output = admin.log(admin.run(curl, submits=True, **fields))
