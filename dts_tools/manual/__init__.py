@@ -7,7 +7,7 @@ from pathlib import Path
 FOLDER = Path(__file__).parent
 _INDEX_ROW = re.compile(r"^\| \[(.+?)\]\((.+?)\) \| (.+) \|$", re.MULTILINE)
 _PATH_ITEM = re.compile(r"^\d+\. \[(.+?)\]\((.+?)\): (.+)$", re.MULTILINE)
-INDEXES = ("all-pages", "index", "index.zh-CN")
+INDEXES = ("index", "index.zh-CN")
 """The pages that only list other pages."""
 
 
@@ -33,22 +33,24 @@ def page_name(path: str) -> str:
 
 def paths() -> dict[str, list[Page]]:
     """Return the four reading paths of docs/index.md by their headings, each with its pages in reading order."""
-    return _pages_by_heading("index", _PATH_ITEM)
+    sections = _index_sections().items()
+    return {heading: pages for heading, section in sections if (pages := _listed(_PATH_ITEM, section))}
 
 
 def groups() -> dict[str, list[Page]]:
-    """Return all pages by their group in docs/all-pages.md, like `Learn`. The last group is `Chinese`."""
-    chinese = [Page(*row) for row in _INDEX_ROW.findall(text_of("index.zh-CN"))]
-    return {**_pages_by_heading("all-pages", _INDEX_ROW), "Chinese": chinese}
+    """Return all pages by their heading in docs/index.md, with a reading path first. The last group is `Chinese`."""
+    sections = _index_sections().items()
+    english = {heading: _listed(_PATH_ITEM, section) + _listed(_INDEX_ROW, section) for heading, section in sections}
+    return {**english, "Chinese": _listed(_INDEX_ROW, text_of("index.zh-CN"))}
 
 
-def _pages_by_heading(index: str, entry: re.Pattern[str]) -> dict[str, list[Page]]:
-    parts = re.split(r"^## (.+)", text_of(index), flags=re.MULTILINE)
-    listed = {}
-    for heading, section in zip(parts[1::2], parts[2::2], strict=True):
-        if entries := entry.findall(section):
-            listed[heading] = [Page(*fields) for fields in entries]
-    return listed
+def _index_sections() -> dict[str, str]:
+    parts = re.split(r"^## (.+)", text_of("index"), flags=re.MULTILINE)
+    return dict(zip(parts[1::2], parts[2::2], strict=True))
+
+
+def _listed(entry: re.Pattern[str], text: str) -> list[Page]:
+    return [Page(*fields) for fields in entry.findall(text)]
 
 
 def names() -> list[str]:

@@ -118,20 +118,13 @@ def _demo_links(stages: Sequence[int], recorded: Collection[int], language: str,
 
 
 def navigation() -> list[dict[str, object]]:
-    """Return Zensical's `nav`: a tab for each reading path, and then tabs for the pages that are on no path."""
-    paths = manual.paths()
-    on_paths = {page.path for pages in paths.values() for page in pages}
-    others = {
-        group: _links([page for page in pages if page.path not in on_paths]) for group, pages in manual.groups().items()
-    }
-    reference = others.pop("Reference")
-    chinese = others.pop("Chinese")
-    path_sections: list[dict[str, object]] = [{heading: _links(pages)} for heading, pages in paths.items()]
+    """Return Zensical's `nav`: a tab for each group of the index."""
+    groups = {heading: _links(pages) for heading, pages in manual.groups().items()}
+    chinese = groups.pop("Chinese")
+    tabs: list[dict[str, object]] = [{heading: links} for heading, links in groups.items()]
     return [
         {"Home": [{"dts": "README.md"}, {"Where to begin": "docs/index.md"}]},
-        *path_sections,
-        {"More topics": [{"All pages": "docs/all-pages.md"}, *({group: links} for group, links in others.items())]},
-        {"Reference": reference},
+        *tabs,
         {"中文": [{"中文文档": "docs/index.zh-CN.md"}, *chinese]},
     ]
 

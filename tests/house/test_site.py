@@ -56,7 +56,7 @@ def test_the_reference_has_every_public_name_of_the_client() -> None:
 
 def test_dts_docs_lists_the_pages_by_group_as_json() -> None:
     listed = json.loads(CliRunner().invoke(root, ["docs", "--json"]).stdout)
-    assert list(listed["groups"]) == ["learn", "use", "operate", "internals", "reference", "chinese"]
+    assert list(listed["groups"]) == ["learn", "write-programs", "run-work", "operate", "reference", "chinese"]
     grouped = [name for names in listed["groups"].values() for name in names]
     assert sorted([*manual.INDEXES, *grouped]) == listed["pages"]
 
