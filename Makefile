@@ -102,7 +102,7 @@ unused: $(DEV)  ## .. is every dependency declared and used?
 # Comes before the installation, so that nobody waits for a refusal.
 linux:
 	@[ "$$(uname)" = Linux ] || { \
-		echo "make $(MAKECMDGOALS) needs Linux. Run it in the dev container or in a Linux VM: docs/platforms.md shows how."; \
+		echo "make $(MAKECMDGOALS) needs Linux. Run it in the dev container or in a Linux VM: docs/install.md shows how."; \
 		echo "On macOS, begin with: make setup && .venv/bin/dts tiny 1"; exit 2; } >&2
 
 # A second run finds these newer than what they depend on, and starts at once.

@@ -1,4 +1,4 @@
-# A Linux for the demos, the course and the quick start: see docs/platforms.md. The checkout is mounted, not copied.
+# A Linux for the demos and the course: see docs/install.md. The checkout is mounted, not copied.
 FROM mcr.microsoft.com/devcontainers/base:bookworm
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \

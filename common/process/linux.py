@@ -21,5 +21,5 @@ def require_linux(what: str, instead: str = "") -> None:
     if not is_linux():
         raise NeedsLinux(
             f"{what} needs Linux, and this is {SYSTEMS.get(sys.platform, sys.platform)}. Run it in the dev container "
-            f"or in a Linux VM: `dts docs platforms` shows how. {instead}".rstrip()
+            f"or in a Linux VM: `dts docs install#platforms` shows how. {instead}".rstrip()
         )

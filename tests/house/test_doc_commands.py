@@ -23,7 +23,6 @@ pytestmark = [pytest.mark.long, pytest.mark.needs("redis-cli")]
 IN_A_NEW_PYTHON = ("stage1_mvp/README.md",)
 """On other pages, `dts` is a fork of a process that has loaded its modules."""
 WITH_SHORT_LEASES = (
-    "README.md",
     *(f"{stage}/README.md" for stage in ("stage1_mvp", "stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops")),
 )
 OTHERS = ("docs/logging.md",)

@@ -135,7 +135,7 @@ WITH_A_REDIS = {
     "infra down --delete-data": 0,
 }
 ALONE = {
-    "docs platforms": 0,
+    "docs install": 0,
     "diff 1 2": 0,
     "read 2": 0,
     "completion zsh": 0,
@@ -196,7 +196,9 @@ def test_commands_that_need_linux_name_the_way_out_and_change_nothing(tmp_path: 
     assert ended.pop("up --help")[0] == 0
     for line, (code, output) in ended.items():
         assert code == 2, line
-        assert re.fullmatch(r"dts: `dts [a-z ]+` needs Linux, and this is macOS\. .*`dts docs platforms`.*\n", output)
+        assert re.fullmatch(
+            r"dts: `dts [a-z ]+` needs Linux, and this is macOS\. .*`dts docs install#platforms`.*\n", output
+        )
     assert not list(tmp_path.iterdir())
 
 

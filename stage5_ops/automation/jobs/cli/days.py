@@ -59,6 +59,6 @@ def days(ctx: click.Context, job_id: str | None, until: datetime | None, as_json
     elif table["jobs"]:
         print_days(table, of_one_job=bool(job_id))
     elif job_id:
-        print_note(f"The days of {job_id} don't count. `dts docs repair` says which jobs owe each day.")
+        print_note(f"The days of {job_id} don't count. `dts docs days` says which jobs owe each day.")
     else:
-        print_note("No scheduled job owes each of its days. `dts docs repair` says which jobs do.")
+        print_note("No scheduled job owes each of its days. `dts docs days` says which jobs do.")

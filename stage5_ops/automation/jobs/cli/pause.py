@@ -29,7 +29,7 @@ def pause(
     """Stop the schedules of jobs, their following and their webhooks. Earlier pauses stay as they are.
 
     A paused job still runs by hand, and as a step of a workflow. JOB can also be a schedule without a job.
-    `dts status` lists the pauses, and `dts docs pause` is the manual.
+    `dts status` lists the pauses, and `dts docs days#pause-jobs` is the manual.
 
     \b
     Examples:

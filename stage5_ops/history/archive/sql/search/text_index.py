@@ -44,7 +44,9 @@ def create(connection: sa.Connection) -> None:
                 _create_in_postgres(connection)
     except sa.exc.DBAPIError as error:
         cause = str(error.orig).strip().partition("\n")[0]
-        log.warning("searches in output will be slow without their index (%s); see `dts docs search`", cause)
+        log.warning(
+            "searches in output will be slow without their index (%s); see `dts docs tasks#search-in-output`", cause
+        )
 
 
 def _create_in_postgres(connection: sa.Connection) -> None:
