@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from common.domain.records import from_values
 from common.domain.retry_time import RetryTime
 from common.domain.status import Status
 from common.domain.task_limits import LONGEST_WARNING, MOST_WARNINGS
@@ -87,7 +88,7 @@ class TerminationProof:
         return document
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Result:
     """The result of one attempt, as executors return it and the store keeps it.
 
@@ -167,16 +168,17 @@ class Result:
 
     def with_output(self, output: str, output_bytes: int) -> Result:
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
-        return Result(
-            self.status, self.reason, self.exit_code, self.error, output, output_bytes,
-            self.proof, self.background_ended, self.whole, self.returned_json, self.retryable, self.has_artifacts,
-            self.warnings, self.exception, self.decorator_options, self.gaps_json,
-            killed_programs=self.killed_programs, left_files=self.left_files, retry_after=self.retry_after,
-        )  # fmt: skip
+        return from_values(Result, vars(self) | {"output": output, "output_bytes": output_bytes})
+
+
+_PLAIN_SUCCESS = Result(Status.SUCCESS, exit_code=0)
+"""Most tasks end like this, so they share one object."""
 
 
 def success(output: str = "", output_bytes: int = 0, exit_code: int | None = 0) -> Result:
     """Return the result of a successful attempt."""
+    if (output, output_bytes, exit_code) == ("", 0, 0):
+        return _PLAIN_SUCCESS
     return Result(Status.SUCCESS, None, exit_code, "", output, output_bytes)
 
 

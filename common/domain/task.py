@@ -149,7 +149,7 @@ class DependencyResult:
     """The end of its output."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Task(Stage5State):
     """The state of a task in the store. Times are ISO 8601 text in UTC, or empty."""
 

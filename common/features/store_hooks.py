@@ -8,20 +8,21 @@ import json
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
 from common.domain.status import Answer
 from common.domain.task import Submission
-from common.features.stage5.family import NO_FAMILY, Family
+from common.features.stage5.family import Family
 from common.features.stage5.flows.phases import OPEN, UNRESOLVED, VALUES, step_text
 from common.features.stage5.flows.shared_values import FOR_READERS, add_shared
 from common.features.stage5.jobs.approval import waiting_text
 from common.features.stage5.jobs.job_run import GRANTED_VARIABLES, decode_job, encode_job, start_fields
 from common.features.stage5.outdated_agents import why_outdated
 from common.features.stage5.run_warnings import encode_warnings, task_warnings
-from common.features.stage5.secret_values import GRANTED, NO_SECRETS, SecretValues
+from common.features.stage5.secret_values import GRANTED, SecretValues
 from common.features.stage5.teams.projects import DEFAULT_PROJECT, project_fields, stored_key, without_project_prefix
 from common.features.stage5.trust import (
     ORIGIN,
@@ -108,35 +109,14 @@ def default_notification_fields(submission: Submission, *, notified: bool, of_su
 
 
 def decode_feature_attributes(fields: dict[str, str]) -> dict[str, Any]:
-    """Return the keyword arguments of Task that the features keep in this hash."""
-    state: dict[str, Any] = {
-        "wait_until": "",
-        "unreachable_since": "",
-        "job": None,
-        "child_revisions": _child_revisions(fields.get("step", "")),
-        "late_at": fields.get("lateAt", ""),
-        "late": "late" in fields,
-        "warnings": (),
-        "secret_values": NO_SECRETS,
-        "run_variables": {},
-        "reuse_group": fields.get(REUSE_GROUP, ""),
-        "family": NO_FAMILY,
-        "trust": Trust.of(fields),
-        "project": fields.get("project") or DEFAULT_PROJECT,
-    }
+    """Return the attributes of Task that the features keep in this hash. Those of unused features are left out."""
+    state: dict[str, Any] = {"trust": Trust.of(fields), "project": fields.get("project") or DEFAULT_PROJECT}
+    for name in fields.keys() & _OPTIONAL_ATTRIBUTES.keys():
+        attribute, decode = _OPTIONAL_ATTRIBUTES[name]
+        state[attribute] = decode(fields)
     if fields["status"] == "RUNNING":
         state["wait_until"] = fields.get("waitUntil", "")
         state["unreachable_since"] = fields.get("unreachableSince", "")
-    if "job" in fields:
-        state["job"] = decode_job(fields)
-    if "warnings" in fields:
-        state["warnings"] = task_warnings(fields)
-    if GRANTED in fields:
-        state["secret_values"] = SecretValues(json.loads(fields[GRANTED]))
-    if GRANTED_VARIABLES in fields:
-        state["run_variables"] = from_json(fields[GRANTED_VARIABLES])
-    if "ancestry" in fields:
-        state["family"] = Family.of(fields)
     return state
 
 
@@ -171,6 +151,20 @@ def _child_revisions(plan: str) -> dict[str, int]:
         with suppress(ValueError, KeyError, TypeError, AttributeError):
             return {job_id: kept["number"] for job_id, kept in json.loads(plan)["revisions"].items()}
     return {}
+
+
+_OPTIONAL_ATTRIBUTES: dict[str, tuple[str, Callable[[dict[str, str]], object]]] = {
+    "step": ("child_revisions", lambda fields: _child_revisions(fields["step"])),
+    "lateAt": ("late_at", itemgetter("lateAt")),
+    "late": ("late", lambda _: True),
+    REUSE_GROUP: ("reuse_group", itemgetter(REUSE_GROUP)),
+    "job": ("job", decode_job),
+    "warnings": ("warnings", task_warnings),
+    GRANTED: ("secret_values", lambda fields: SecretValues(json.loads(fields[GRANTED]))),
+    GRANTED_VARIABLES: ("run_variables", lambda fields: from_json(fields[GRANTED_VARIABLES])),
+    "ancestry": ("family", Family.of),
+}
+"""The field that shows that a task uses a feature, with the attribute of Task and the function that reads it."""
 
 
 def renewing_pieces(store: object, call: RetryCall) -> RetryCall:

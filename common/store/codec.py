@@ -11,6 +11,7 @@ from pydantic_core import from_json
 
 from common.domain.errors import CorruptTask
 from common.domain.output import as_bytes, is_complete
+from common.domain.records import from_values
 from common.domain.result import Reason, Result
 from common.domain.status import FINAL, STATUSES, Status
 from common.domain.task import DEFAULTS, Submission, Task, TaskSpec
@@ -108,7 +109,6 @@ def decode_task(fields: dict[str, str]) -> Task:
             # Parts of kwargs and env are stored with the task's workflow and were not read, so both are incomplete.
             truncated = tuple(dict.fromkeys((*truncated, "kwargs", "env")))
         task_id = fields["taskId"]
-        status = STATUSES[fields["status"]]
         traceparent = get("traceparent", "")
         if traceparent:
             remember_trace(task_id, trace_id_of(traceparent))
@@ -116,41 +116,62 @@ def decode_task(fields: dict[str, str]) -> Task:
         if get("project"):
             # The id is stored as "<project>=<id>", so that it counts only within its project.
             _project, _, request_id = request_id.partition("=")
-        has_result = status in FINAL or get("reason")
-        # The arguments are in the order of Task's fields. With keyword arguments, the call would take twice as long.
-        return Task(
-            task_id,
-            _decode_spec(fields),
-            status,
-            int(fields["attempt"]),
-            get("agent", ""),
-            get("boot", ""),
-            int(get("failures") or 0),
-            int(get("lost") or 0),
-            get("cancelRequested") == "1",
-            request_id,
-            _decode_result(fields, status) if has_result else None,
-            fields["createdAt"],
-            fields["updatedAt"],
-            get("dueAt", ""),
-            get("expiresAt", ""),
-            get("startedAt", ""),
-            get("finishedAt", ""),
-            truncated,
-            get("workflow", ""),
-            traceparent,
-            decode_dependency_results(fields[DEPENDENCY_RESULTS_FIELD]) if DEPENDENCY_RESULTS_FIELD in fields else (),
-            _waiting_reason(fields) if status == "PENDING" else "",
-            get("tracestate", ""),
-            progress=decode_stored_progress(fields) if "progress" in fields else None,
-            # The attributes of optional features, like the task's project, job and secrets.
-            **store_hooks.decode_feature_attributes(fields),
-        )
+        values: dict[str, Any] = {
+            "task_id": task_id,
+            "spec": _decode_spec(fields),
+            "request_id": request_id,
+            "truncated": truncated,
+            "traceparent": traceparent,
+        }
+        values |= _decode_state(fields)
+        # The attributes of optional features, like the task's project, job and secrets.
+        values |= store_hooks.decode_feature_attributes(fields)
+        return from_values(Task, values)
     except (KeyError, ValueError, TypeError, RecursionError) as error:
         problems = _describe_invalid_fields(fields, error)
         raise CorruptTask(f"task {fields.get('taskId', '?')!r} can't be read back: {problems}") from error
 
 
+def _decode_state(fields: dict[str, str]) -> dict[str, Any]:
+    """Return the attributes of Task that say how far it has come. Those that its hash lacks are left out."""
+    status = STATUSES[fields["status"]]
+    state: dict[str, Any] = {
+        "status": status,
+        "attempt": int(fields["attempt"]),
+        "created_at": fields["createdAt"],
+        "updated_at": fields["updatedAt"],
+    }
+    for name in fields.keys() & _OPTIONAL_STATE.keys():
+        attribute, decode = _OPTIONAL_STATE[name]
+        state[attribute] = decode(fields[name])
+    if status in FINAL or fields.get("reason"):
+        state["result"] = _decode_result(fields, status)
+    if status == "PENDING":
+        state["waiting"] = _waiting_reason(fields)
+    if "progress" in fields:
+        state["progress"] = decode_stored_progress(fields)
+    return state
+
+
+def _decode_count(text: str) -> int:
+    return int(text or 0)
+
+
+_OPTIONAL_STATE: dict[str, tuple[str, Callable[[str], object]]] = {
+    "agent": ("agent", str),
+    "boot": ("boot", str),
+    "failures": ("failures", _decode_count),
+    "lost": ("lost", _decode_count),
+    "cancelRequested": ("cancel_requested", lambda text: text == "1"),
+    "dueAt": ("due_at", str),
+    "expiresAt": ("expires_at", str),
+    "startedAt": ("started_at", str),
+    "finishedAt": ("finished_at", str),
+    "workflow": ("workflow", str),
+    "tracestate": ("tracestate", str),
+    DEPENDENCY_RESULTS_FIELD: ("needed", decode_dependency_results),
+}
+"""The fields that a hash may lack, each with its attribute of Task and the function that reads it."""
 _FIELD_BY_TRUNCATION_FLAG = {
     f"truncated:{name}": name for name in ("content", "http", "args", "kwargs", "env", "returned")
 }
@@ -261,8 +282,8 @@ _REQUIRED_FIELDS = (
 )
 
 
-def _parse_large_json(text: str) -> object:
-    """Parse JSON that can have megabytes. pydantic's parser is faster, but refuses lone surrogates and deep nesting."""
+def _parse_json(text: str) -> object:
+    """Parse JSON. pydantic's parser is faster than Python's, but refuses lone surrogates and deep nesting."""
     try:
         return from_json(text)
     except ValueError, TypeError:
@@ -293,7 +314,7 @@ def _decode_spec(fields: dict[str, str]) -> TaskSpec:
     values = _decode_common_fields(_get_common_fields(fields)).copy()
     values["name"] = fields["name"]
     if "argv" in fields:
-        values["content"] = json.loads(fields["content"])
+        values["content"] = _parse_json(fields["content"])
     else:
         values["content"] = fields["content"]
     # Each task has its own lists and dicts.
@@ -385,10 +406,9 @@ _ENCODERS: dict[type, Callable[[Any], str]] = {str: str, int: str, float: _encod
 """Texts and numbers are stored as they are, and all other values as JSON."""
 _DECODERS: dict[str, Callable[[str], object]] = {
     **dict.fromkeys(("attempt", "failures", "lost", "exitCode", "outputBytes", "backgroundEnded"), int),
-    **{to_camel(name): kind if kind in _ENCODERS else json.loads for name, kind in _TYPES.items()},
+    **{to_camel(name): kind if kind in _ENCODERS else _parse_json for name, kind in _TYPES.items()},
     **dict.fromkeys(("returned", "exception", "jobParams", "approval"), json.loads),
     **dict.fromkeys(("jobNumber", "jobRevision"), int),
-    "kwargs": _parse_large_json,
     "status": Status,
     "reason": Reason,
 }

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 
 from common.contracts import Cancellation, Output
+from common.domain.records import from_values
 from common.domain.result import Reason, Result, TerminationProof, exit_result, failure, not_started_result
 from common.domain.status import Status
 from common.domain.task import Task
@@ -174,7 +175,8 @@ class WorkerRunner:
             self._retire(worker, call, why or lost or "the agent keeps no more idle workers")
         if failed:
             return explained(replace(failed, proof=proof), outcome)
-        result = Result(Status.SUCCESS, None, 0, proof=proof, returned_json=answer.returned)
+        values = {"status": Status.SUCCESS, "exit_code": 0, "proof": proof, "returned_json": answer.returned}
+        result = from_values(Result, values)
         if answer.report:
             result = explained(result, outcome)
         return result.incomplete(lost) if lost else result

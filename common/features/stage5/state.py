@@ -13,7 +13,7 @@ from common.features.stage5.teams.projects import DEFAULT_PROJECT
 from common.features.stage5.trust import UNTRUSTED, Trust
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Stage5State:
     """A base class of Task."""
 
@@ -27,7 +27,7 @@ class Stage5State:
     """The project that it belongs to (stage 5)."""
     secret_values: SecretValues = field(default=NO_SECRETS, repr=False, compare=False)
     """The values of its secrets, by their names. Only agents get this, with the permission to start."""
-    run_variables: Mapping[str, str] = field(default_factory=dict, repr=False, compare=False)
+    run_variables: Mapping[str, str] = field(default=frozendict(), repr=False, compare=False)
     """TASK_RUN and the like. Only agents of stage 5 get this, with the permission to start."""
     reuse_group: str = field(default="", repr=False, compare=False)
     """Calls in a sandbox share a worker only if this is equal and not empty. Agents get it like `run_variables`."""
@@ -39,7 +39,7 @@ class Stage5State:
     """The task that has submitted it, and what it has submitted."""
     trust: Trust = field(default=UNTRUSTED, compare=False)
     """What the server has decided about it."""
-    child_revisions: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
+    child_revisions: Mapping[str, int] = field(default=frozendict(), compare=False, repr=False)
     """For a step that starts child runs: the revision of each job that they use."""
 
     @property
