@@ -55,12 +55,14 @@ def watch_folders(inputs: Sequence[IncompleteInput]) -> None:
 
 def check_inputs(result: Result, inputs: Sequence[IncompleteInput]) -> Result:
     """Return the result of an attempt, which is a final failure if the attempt has read one of these inputs."""
+    if not inputs:
+        return result
     if read := [incomplete for incomplete in inputs if incomplete.was_read()]:
         return _final_failure(result, _summary(read))
     if listed := [incomplete for incomplete in inputs if incomplete.was_listed()]:
         advice = "The command has listed that folder. If it needs only other entries, name them"
         return _final_failure(result, f"{_summary(listed)}. {advice}")
-    if inputs and result.reason is Reason.EXIT_CODE and not inputs[0].is_watched():
+    if result.reason is Reason.EXIT_CODE and not inputs[0].is_watched():
         return result.with_note(_summary(inputs))
     return result
 

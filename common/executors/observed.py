@@ -15,6 +15,8 @@ _LONGEST_NAMES = 300
 
 def check_killed_programs(result: Result, spec: TaskSpec) -> Result:
     """Return a success as a failure if background processes were killed, unless the task opts out of that."""
+    if not result.killed_programs:
+        return result
     # The container of `podman run -d` keeps running without its monitor.
     programs = [name for name in result.killed_programs if name != "conmon"]
     if result.status is not Status.SUCCESS or not programs or Kind.BACKGROUND in ignored(spec.content):
