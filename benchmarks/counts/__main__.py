@@ -10,6 +10,9 @@ supervisor; their memory and instructions are only their own. A start ends when 
 
 A run and a function are counted from the submission until the client has the result, without background work like
 scans, heartbeats and the archive. Their instructions are those of the client and the server's Python, not the agent's.
+
+A command in the agent is `/bin/true` without a shell, from a backlog, in stage 1 with tuning and without control
+groups. `bytecodes` are the instructions that Python executes for it in the code of dts.
 """
 
 import tempfile

@@ -8,7 +8,7 @@ from benchmarks.counts.measuring import RENEW, exact, measure, read_committed
 
 
 @pytest.mark.long
-def test_modules_scripts_and_requests_have_not_risen(tmp_path: Path) -> None:
+def test_modules_scripts_requests_and_bytecodes_have_not_risen(tmp_path: Path) -> None:
     committed, counts = read_committed(), exact(measure(tmp_path))
     assert {name: values.keys() for name, values in counts.items()} == {
         name: values.keys() for name, values in committed.items()
