@@ -168,6 +168,9 @@ class Result:
 
     def with_output(self, output: str, output_bytes: int) -> Result:
         """Return a copy with this output. Agents do this for each task, so it avoids the loop of `replace`."""
+        if type(self) is not Result:
+            # A subclass may keep its fields in slots, which `vars` does not see.
+            return replace(self, output=output, output_bytes=output_bytes)
         return from_values(Result, vars(self) | {"output": output, "output_bytes": output_bytes})
 
 
