@@ -36,7 +36,7 @@ _CANCELLED = {
     "--close",
     "note",
     metavar="NOTE",
-    help="After the cancel, close the day of this run with this note, so that no repair runs it.",
+    help="After the cancel, close the day of this run with this note, so that it does not run again.",
 )
 @json_option
 @tasks_option
@@ -61,15 +61,16 @@ def cancel(
 
     If a task has submitted other tasks, those are cancelled with it, even if the task itself has already ended.
 
-    For some scheduled jobs, dts tracks whether each day's work is done (see `dts job days`). If you cancel a run of
-    such a job, its day is listed as not done until you run that day again or close it.
+    For some scheduled jobs, dts tracks whether each day's work is done (see `dts job days`). If you cancel a
+    scheduled run of such a job, its day is listed as not done until you run that day again or close it. --close also
+    closes the day of a manual run.
 
     \b
-    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended already · 5 no server
+    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended, or --close closed nothing · 5 no server
       With several runs, the highest code.
     """
     from dts_tools.cli.connection import open_tasks
-    from dts_tools.cli.undone_days import report_undone_days
+    from dts_tools.cli.undone_days import close_days, report_undone_days
 
     if note is not None and not 0 < len(note.strip()) <= _LONGEST_NOTE:
         raise click.UsageError(f"--close takes a text of 1 to {_LONGEST_NOTE} characters.")
@@ -80,11 +81,12 @@ def cancel(
         )
         outcomes = list(change_runs(connection, task_ids, tasks, workflow))
         code = print_outcomes(outcomes, as_json=as_json)
-        # Without a server, the routes would have to be loaded first.
-        if note or connection.api:
-            # With a note, also close the day of a run that has failed just before the cancel.
-            run_ids = [outcome.id for outcome in outcomes if note or not outcome.code]
-            report_undone_days(connection.http, run_ids, note)
+        if note:
+            # Also close the day of a run that has failed just before the cancel.
+            run_ids = [outcome.id for outcome in outcomes if outcome.answer is not Answer.NOT_FOUND]
+            code = max(code, close_days(connection.http, run_ids, note))
+        elif connection.api:  # Without a server, the routes would have to be loaded first.
+            report_undone_days(connection.http, [outcome.id for outcome in outcomes if not outcome.code])
         ctx.exit(code)
 
 

@@ -142,12 +142,25 @@ class OpenWorkList(TypedDict):
 
     jobs: list[JobWork]
     total: int
+    hasRecords: NotRequired[bool]
+    """True if the one job that was asked for has no open work, but other records. It may have been removed."""
+
+
+class RunToClose(TypedDict):
+    """The work that can be closed once a run is cancelled, or else why there is none."""
+
+    runId: str
+    work: OpenWork | None
+    """It need not be open, because no schedule may have asked for it."""
+    refusal: str
 
 
 class UndoneWork(TypedDict):
     """The work that stays undone if some runs are cancelled."""
 
     work: list[OpenWork]
+    runs: list[RunToClose]
+    """Those of the runs that do some work of a job or schedule."""
 
 
 class Closing(TypedDict):
@@ -193,6 +206,8 @@ class ClosedWork(TypedDict):
     closed: list[str]
     periods: NotRequired[list[str]]
     """The hours, days, months or times of the closed work."""
+    params: NotRequired[list[dict[str, Value]]]
+    """The values besides its dates that say which work was closed. Each combination is listed once."""
     undone: NotRequired[list[OpenWork]]
     running: NotRequired[list[str]]
     """The names of the runs whose work was not closed, because they are in progress."""

@@ -48,6 +48,10 @@ class RecordStore:
         with redis_errors():
             return [str(work_id) for work_id, _ in self._redis.hscan_iter(self._key(job_id, "records"), count=1000)]
 
+    def has_any(self, job_id: str) -> bool:
+        with redis_errors():
+            return bool(self._redis.exists(self._key(job_id, "records")))
+
     def users(self, job_id: str) -> list[str]:
         """Return the jobs and schedules that run this job as a step, or follow it."""
         with redis_errors():

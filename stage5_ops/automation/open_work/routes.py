@@ -111,8 +111,16 @@ class ClosedWork(ApiModel):
     """The ids of the work that was open, and is closed now. `undone` is the work of followers that does not start."""
 
     periods: list[str] = Field(default_factory=list, description="the hours, days, months or times of the closed work")
+    params: list[dict[str, Any]] = Field(default_factory=list, description="its values besides the dates")
     undone: list[OpenWork] = Field(default_factory=list)
     running: list[str] = Field(default_factory=list, description="the runs in progress, whose work was not closed")
+
+
+@fields_from(model.RunToClose)
+class RunToClose(ApiModel):
+    """The work that can be closed once a run is cancelled, even if it is not open. Otherwise `refusal` says why not."""
+
+    work: OpenWork | None
 
 
 @fields_from(model.UndoneWork)
@@ -120,6 +128,7 @@ class UndoneWork(ApiModel):
     """The work that stays undone if the runs are cancelled."""
 
     work: list[OpenWork]
+    runs: list[RunToClose]
 
 
 @fields_from(model.WaitsFor)

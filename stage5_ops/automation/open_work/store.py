@@ -17,10 +17,18 @@ from common.text.name_patterns import matches
 from common.text.phrases import decode_phrases
 from stage5_ops.automation.open_work.documents import open_work_of, state_of
 from stage5_ops.automation.open_work.keys import BATCH, CERTAIN_LISTS, DATED, OPEN_LISTS, UNFINISHED, work_key
-from stage5_ops.automation.open_work.model import MOST_OPEN, JobWork, OpenWork, RepairRule, WorkState
+from stage5_ops.automation.open_work.model import (
+    MOST_OPEN,
+    JobWork,
+    OpenWork,
+    RepairRule,
+    RunToClose,
+    UndoneWork,
+    WorkState,
+)
 from stage5_ops.automation.open_work.owed.followers import owes_each_day
 from stage5_ops.automation.open_work.record_store import RecordStore, WorkKey
-from stage5_ops.automation.open_work.records import Record
+from stage5_ops.automation.open_work.records import SETTLED, Record
 from stage5_ops.automation.open_work.rules.definition_store import Definitions
 from stage5_ops.automation.open_work.rules.pieces import Piece
 from stage5_ops.automation.open_work.rules.rule import Rule
@@ -123,6 +131,10 @@ class OpenWorkStore:
             found |= {(job_id, record.piece.work_id): record for record in marked}
         return found
 
+    def has_records(self, job_id: str) -> bool:
+        """Return whether any work of a job is recorded, also if the job was removed."""
+        return bool(self._names.among([job_id])) and self._records.has_any(job_id)
+
     def open_work(self, record: Record) -> OpenWork:
         """Return the document of a record. Work that is not open yet gets the reason `cancelled`."""
         job_id = record.piece.job_id
@@ -155,17 +167,25 @@ class OpenWorkStore:
         records = self.records(keys)
         return [state_of(self.rule(key[0]), piece, records.get(key)) for piece, key in zip(pieces, keys, strict=True)]
 
-    def left_by_cancel(self, refs: Sequence[RunRef]) -> list[OpenWork]:
-        """Return the work that stays undone if these runs are cancelled, or has since they were."""
+    def left_by_cancel(self, refs: Sequence[RunRef]) -> UndoneWork:
+        """Return the work that stays undone if these runs are cancelled, or has since they were, and what to close."""
         found = pieces_of_runs(self._store, refs, self._names, self.rule)
-        runs = {each.run: each.piece for each in found.values()}
-        records = self.records([(piece.job_id, piece.work_id) for piece in runs.values()])
+        records = self.records([(each.piece.job_id, each.piece.work_id) for each in found.values()])
         undone = {}
-        for run, piece in runs.items():
+        to_close = {}
+        for run, piece in {each.run: each.piece for each in found.values()}.items():
             record = records.get((piece.job_id, piece.work_id))
-            if record and self._is_left_undone(record, run):
-                undone[piece.job_id, piece.work_id] = self.open_work(record)
-        return list(undone.values())
+            work = self._left_undone(record, run) if record else None
+            if work:
+                undone[piece.job_id, piece.work_id] = work
+            elif record and self._is_unsettled_day(record):
+                work = self.open_work(record)
+            to_close[run] = work, "" if work else self._why_not_to_close(piece.job_id, record)
+        runs = []
+        for ref, each in found.items():
+            work, refusal = to_close[each.run]
+            runs.append(RunToClose(runId=ref.id, work=work, refusal=refusal))
+        return UndoneWork(work=list(undone.values()), runs=runs)
 
     def refusals(self, piece_fields: Sequence[str]) -> list[AlreadyDone | None]:
         """Return what the gate would answer to new runs with these results of `piece_field`. Writes nothing."""
@@ -175,13 +195,12 @@ class OpenWorkStore:
         return [refusals.get(text) for text in piece_fields]
 
     def close(self, job_id: str, work_ids: Sequence[str] | None, note: str, by: str) -> Closed:
-        """Close the open work with these ids, or with None all of the job that is listed by default."""
+        """Close the work with these ids, or with None all work of the job that is listed by default."""
         self._updates.catch_up([job_id])
         if work_ids is None:
             work_ids = _oldest(self._records.listed([job_id], CERTAIN_LISTS, ALL)[0], ALL)
         records = self._records.of_job(job_id, work_ids)
-        owed = [record.piece for record in records if record.fields.get("owed")]
-        return self.close_pieces(job_id, owed, note, by)
+        return self.close_pieces(job_id, [record.piece for record in records if self._is_closable(record)], note, by)
 
     def close_pieces(self, job_id: str, pieces: Sequence[Piece], note: str, by: str) -> Closed:
         """Like `close`, for work that need not have a record, like a future day."""
@@ -228,13 +247,35 @@ class OpenWorkStore:
         if has_any:
             self._writes.call("clean_up", "", [], [round_number])
 
-    def _is_left_undone(self, record: Record, run: RunRef) -> bool:
+    def _left_undone(self, record: Record, run: RunRef) -> OpenWork | None:
+        """Return the work of a run if it is open after a cancel. outcomes.lua decides that when the run ends."""
         if record.running.get("run") != run.member:
-            return record.reason is not None and record.fields.get("run", {}).get("run") == run.member
-        rule = self.rule(record.piece.job_id)
+            is_open = record.reason is not None and record.fields.get("run", {}).get("run") == run.member
+            return self.open_work(record) if is_open else None
+        piece = record.piece
+        rule = self.rule(piece.job_id)
+        is_settled = record.settled_or_reason in SETTLED
+        opens_if_begun = rule.mode == "once" or (rule.is_dated and is_settled)
+        if opens_if_begun and self._reads.call("will_decide", "", [], [piece.job_id, piece.work_id, run.member]):
+            return self.open_work(record) | {"reason": "unknown" if rule.mode == "once" else "cancelled"}
         is_alarm = rule.leader is not None and rule.leader.when == "failure"
-        is_owed = bool(record.fields.get("owed")) and record.settled_or_reason not in ("done", "closed")
-        return record.reason is not None or (is_owed and not is_alarm)
+        is_owed = bool(record.fields.get("owed")) and not is_settled
+        return self.open_work(record) if record.reason is not None or (is_owed and not is_alarm) else None
+
+    def _is_unsettled_day(self, record: Record) -> bool:
+        return self.rule(record.piece.job_id).is_dated and record.settled_or_reason not in SETTLED
+
+    def _is_closable(self, record: Record) -> bool:
+        """Nobody owes the day of a manual run, but closing it keeps it from running. The script checks the rest."""
+        is_running_day = bool(record.running) and self.rule(record.piece.job_id).is_dated
+        return bool(record.fields.get("owed")) or is_running_day or self._is_unsettled_day(record)
+
+    def _why_not_to_close(self, job_id: str, record: Record | None) -> str:
+        if not self.rule(job_id).is_dated:
+            return f"the days of {job_id} don't count, and this run leaves no open work"
+        if not record:
+            return "its work has no record any more"
+        return f"its work is already {record.settled_or_reason}"
 
     def _read_owing_followers(self, job_id: str) -> list[str]:
         return [follower for follower in self.followers(job_id) if owes_each_day(self.rule(follower))]

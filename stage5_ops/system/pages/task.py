@@ -27,7 +27,8 @@ def cancel(visit: PageRequest) -> Response:
     """Cancel the task. If it is already cancelled or ended, the page says so."""
     task_id = _id(visit)
     (answer,) = retry_once(lambda: visit.context.service.cancel([task_id], visit.by))
-    if answer in (Answer.OK, Answer.REQUESTED, Answer.SAME):
+    # With a note, also close the day of a run that has failed just before the cancel.
+    if answer in (Answer.OK, Answer.REQUESTED, Answer.SAME) or request.form.get("note"):
         visit.next_messages += after_cancel(visit, task_id)
     task = visit.context.service.get(task_id) if answer is Answer.REQUESTED else None
     if task and task.unreachable_since:

@@ -51,7 +51,7 @@ def close(
       dts job close payout --day 2027-03-02 -p region=eu --note 'paid by hand'
 
     \b
-    Exit codes: 0 closed · 2 wrong usage, or in progress · 3 it has no open work · 4 not allowed · 5 no server
+    Exit codes: 0 closed · 2 wrong usage, or in progress · 3 no such job or open work · 4 not allowed · 5 no server
     """
     from common.features.stage5.jobs.period_spellings import read_hour
     from common.features.stage5.jobs.periods import type_of_label
@@ -113,6 +113,7 @@ def _close_listed(
 
 def _close_day(api: JobApi, job_id: str, day: str, params: Sequence[str], note: str, *, as_json: bool) -> Document:
     """Close a day that has no open work, like a future one."""
+    from dts_tools.cli.undone_days import name_values
     from stage5_ops.automation.open_work.terminal import PATH
 
     wanted = " ".join([day, *params])
@@ -124,8 +125,9 @@ def _close_day(api: JobApi, job_id: str, day: str, params: Sequence[str], note: 
     body = {"jobId": job_id, "day": day, "params": values, "note": note}
     answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
     if not as_json:
-        closed = f"Closed: {job_id} for {wanted}. It was not open, and now it does not run."
-        print_note(closed if answer["closed"] else f"Already closed or done: {wanted}")
+        closed = f"Closed: {job_id} for {day}{name_values(answer)}. It was not open, and now it does not run."
+        others = " That day can still run with other values." if answer["params"] else ""
+        print_note(closed + others if answer["closed"] else f"Already closed or done: {wanted}")
     return answer
 
 
@@ -188,14 +190,30 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
     if of_job:
         listed = ", ".join(map(describe_work, of_job[:MOST_NAMED]))
         raise NotFound(f"{name} is not the newest failed run of any open work. These are: {listed}")
+    if not _is_known(api, name, job_id):
+        raise api.no_such_job(job_id)
     raise NotFound(f"{name} has no open work. `dts status` lists what is open")
 
 
+def _is_known(api: JobApi, name: str, job_id: str) -> bool:
+    """Return whether the name is that of a run, or its job exists or has left records."""
+    from dts_tools.cli.run_names import is_id
+    from stage5_ops.automation.open_work.terminal import ask_open_work
+
+    if _is_job_or_schedule(api, job_id) or _read_run(api, name):
+        return True
+    return is_id(job_id) and bool(ask_open_work(api.http, [("job", job_id)]).get("hasRecords"))
+
+
 def _job_of(api: JobApi, run_id: str) -> str:
+    run = _read_run(api, run_id)
+    return str(run["job"]["jobId"]) if run and run.get("job") else ""
+
+
+def _read_run(api: JobApi, run_id: str) -> Document | None:
     from dts_client.resources import read_item
     from dts_tools.cli.run_names import is_id
 
     if not is_id(run_id):
-        return ""
-    run = read_item(api.http, "/api/v1/tasks", run_id) or read_item(api.http, "/api/v1/workflows", run_id)
-    return str(run["job"]["jobId"]) if run and run.get("job") else ""
+        return None
+    return read_item(api.http, "/api/v1/tasks", run_id) or read_item(api.http, "/api/v1/workflows", run_id)

@@ -24,13 +24,22 @@ local function run_in_the_way(id)
   end
 end
 
+-- A cancelled repeat opens its work again when it ends.
+local function will_reopen(record)
+  for _, name in ipairs(Records.running(job, record.id)) do
+    if Outcomes.will_decide(name, record) then
+      return true
+    end
+  end
+end
+
 local closed, in_the_way = {}, {}
 for _, piece in ipairs(pieces) do
   local record = Records.read_or_new(piece)
   local run = run_in_the_way(piece.id)
   if run then
     table.insert(in_the_way, run)
-  elseif not Records.is_settled(record) or record.provisional then
+  elseif not Records.is_settled(record) or record.provisional or will_reopen(record) then
     Records.decide(record, 'closed')
     record.closed = { by = by, at = Time.stamp, note = note }
     record.schedule = record.schedule or piece.schedule

@@ -57,6 +57,16 @@ local function review(name)
   return found
 end
 
+-- Returns whether an unfinished run has started a command, and is newer than the state of its record.
+local function will_decide(name, record)
+  local since, at_tick = hmget(space .. name, 'workSince', 'workTick')
+  for _, id in ipairs(tonumber(at_tick or 0) > record.tick and task_ids(name) or {}) do
+    if Beginnings.began_since(space .. 'task:' .. id, since or '') then
+      return true
+    end
+  end
+end
+
 -- With `repair: last`, a success also ends the older failures of its schedule, and those with the same values.
 local function make_up_for_older(success, piece, planned_at)
   local is_declared = hmget(Records.key_of(piece.job), 'because') == 'declared'
@@ -209,4 +219,7 @@ local function record_rollback(task, workflow, undoes, status)
   end
 end
 
-return { task_ids = task_ids, review = review, record_end = record_end, record_rollback = record_rollback }
+return {
+  task_ids = task_ids, review = review, will_decide = will_decide, record_end = record_end,
+  record_rollback = record_rollback,
+}

@@ -126,7 +126,7 @@ local function drop(record)
   end
 end
 
--- Drops the oldest records of a list that is full, and the settled ones from more than 400 days ago.
+-- Drops the oldest records of a list that is full, and the settled ones from more than 401 days ago.
 local function trim(record)
   local job, key = record.job, key_of(record.job, 'list:' .. record.list)
   local mode = mode_of(job)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from common.domain.errors import AlreadyDone
+from common.domain.result import Reason, stopped_result
 from common.features.schedules.schedule import Schedule
 from dts_tools.cli import open_retry
 from dts_tools.output.exit_codes import ExitCode
@@ -20,6 +21,9 @@ from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_
 from tests.tools.cli.conftest import Dts
 
 pytestmark = pytest.mark.long
+
+FRIDAY = "2026-06-05"
+REGIONS = DAY | {"region": {"default": "eu"}, "batch": {"type": "integer", "default": 100}}
 
 __all__ = ["_api", "backend", "client", "dts"]
 
@@ -226,8 +230,8 @@ def test_a_cancel_names_the_day_that_stays_undone_or_closes_it(dts: Dts, nights:
     closing = dts("cancel", paid, "--close", "paid at the bank").stderr
 
     assert "Closed: pay for 2026-06-05" in closing
-    assert "Nothing was closed" not in closing
-    assert "Nothing was closed" in dts("cancel", paid, "--close", "once more").stderr
+    assert "nothing was closed" not in closing
+    assert "its work is already closed" in dts("cancel", paid, "--close", "once more").stderr
     assert "The follower report for 2026-06-05 stays undone" in closing
     assert nights.undone()[2:] == ["pay 2026-06-04 cancelled", "report 2026-06-05 not-started"]
     assert "report for 2026-06-04 stays undone" in dts("job", "close", "pay#4", "--note", "holiday").stderr
@@ -235,6 +239,79 @@ def test_a_cancel_names_the_day_that_stays_undone_or_closes_it(dts: Dts, nights:
 
 def test_a_cancel_that_comes_too_late_still_closes_the_day(dts: Dts, nights: Nights) -> None:
     assert "Closed: pay for 2026-06-04" in dts("cancel", nights.fail("pay", "2026-06-04"), "--close", "psql").stderr
+
+
+@pytest.mark.parametrize("fields", [{}, {"once": ["day", "region"]}], ids=["all", "once"])
+@pytest.mark.parametrize("moment", ["waiting", "stopping", "stopped", "repeating"])
+def test_a_cancel_closes_the_day_of_a_manual_run(dts: Dts, nights: Nights, fields: dict[str, Any], moment: str) -> None:
+    nights.nightly("hang", params=REGIONS, **fields)
+    run = nights.run("hang", day=FRIDAY)
+    if moment == "repeating":
+        nights.finish(run)
+        run = nights.again("hang", day=FRIDAY)
+    attempt = None if moment == "waiting" else nights.backend.run(run)
+    if attempt and moment == "stopped":
+        dts("cancel", run)
+        nights.backend.ends(attempt, stopped_result(Reason.CANCELLED, None, 60))
+
+    closing = dts("cancel", run, "--close", "paid in psql")
+    once_more = dts("cancel", run, "--close", "once more")
+    if attempt and moment != "stopped":
+        nights.backend.ends(attempt, stopped_result(Reason.CANCELLED, None, 60))
+
+    assert f"Closed: hang for {FRIDAY} with " in closing.stderr
+    assert closing.exit_code == ExitCode.OK
+    assert once_more.exit_code == ExitCode.REFUSED
+    assert nights.undone() == [f"pay {MONDAY} failed", f"pay {TUESDAY} failed"]
+    with pytest.raises(AlreadyDone, match="paid in psql"):
+        nights.run("hang", day=FRIDAY)
+
+
+def test_a_cancel_that_closes_nothing_says_why_and_fails(dts: Dts, nights: Nights) -> None:
+    nights.nightly("sync")
+    runs = {
+        "the days of sync don't count": nights.run("sync"),
+        "its work is already done": nights.again("pay", day="2026-06-03"),
+        "it does no day's work of a job": dts("submit", "true").stdout.strip(),
+    }
+    for day, (why, run) in enumerate(runs.items(), 10):
+        refused = dts("cancel", run, nights.fire("pay", f"2026-07-{day}"), "--close", "by hand")
+        assert f"nothing was closed for {run}, because {why}" in refused.stderr
+        assert "Closed: pay for 2026-07-" in refused.stderr
+        assert refused.exit_code == ExitCode.REFUSED
+    assert dts("cancel", "no-such-run", "--close", "by hand").exit_code == ExitCode.NOT_FOUND
+
+
+def test_a_cancel_says_that_a_manual_run_with_once_may_have_paid(dts: Dts, nights: Nights) -> None:
+    nights.nightly("hang", params=REGIONS, once=["day", "region"])
+    assert "hang for" not in dts("cancel", nights.run("hang", day=MONDAY)).stderr
+    run = nights.run("hang", day=FRIDAY)
+    attempt = nights.backend.run(run)
+
+    assert f"hang for {FRIDAY} may have been done, so it stays open as unknown" in dts("cancel", run).stderr
+
+    nights.backend.ends(attempt, stopped_result(Reason.CANCELLED, None, 60))
+    assert [work for work in nights.undone() if "hang" in work] == [f"hang {FRIDAY} unknown"]
+
+
+def test_closing_a_day_in_advance_names_the_values_of_the_schedule(dts: Dts, nights: Nights) -> None:
+    nights.nightly("pay2", params=REGIONS, once=["day", "region"])
+    closing = dts("job", "close", "pay2", "--day", "2099-05-01", "--note", "bank holiday")
+    assert "Closed: pay2 for 2099-05-01 with region=eu. It was not open" in closing.stderr
+    nights.run("pay2", day="2099-05-01", region="us")
+    with pytest.raises(AlreadyDone, match="bank holiday"):
+        nights.run("pay2", day="2099-05-01", batch=50)
+
+
+@pytest.mark.parametrize("day", [(), ("--day", MONDAY)])
+def test_closing_tells_a_mistyped_job_from_a_removed_one(dts: Dts, nights: Nights, day: tuple[str, ...]) -> None:
+    mistyped = dts("job", "close", "pya", *day, "--note", "by hand")
+    assert "there is no job 'pya'" in mistyped.stderr
+    assert mistyped.exit_code == ExitCode.NOT_FOUND
+
+    nights.jobs.delete_job("pay", "ann")
+    assert dts("job", "close", "pay", "--note", "by hand").exit_code == ExitCode.OK
+    assert "pay has no open work" in dts("job", "close", "pay", *day, "--note", "by hand").stderr
 
 
 def test_a_day_in_progress_is_closed_only_by_a_cancel(dts: Dts, nights: Nights) -> None:

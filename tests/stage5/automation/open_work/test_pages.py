@@ -259,6 +259,28 @@ def test_pages_name_the_work_that_a_pause_has_left_out(nights: Nights, browser: 
     assert 'href="/repairs/new?cause=paused"' in browser.get(f"/pauses/{pause['pauseId']}").text
 
 
+@pytest.mark.parametrize(
+    ("once", "warning"), [({}, "can run again unless you close it"), ({"once": ["day"]}, "may have been done")]
+)
+def test_the_page_of_a_manual_run_cancels_it_and_closes_its_day(
+    nights: Nights, browser: Browser, once: dict[str, list[str]], warning: str
+) -> None:
+    nights.nightly("hang", params=DAY, **once)
+    run = nights.run("hang", day=MONDAY)
+    nights.backend.run(run)
+    assert f"If you cancel this run, hang {MONDAY} {warning}" in browser.get(f"/tasks/{run}").text
+
+    assert "Closed: 1." in browser.followed(browser.post(f"/tasks/{run}/cancel", note="paid in psql")).text
+
+    assert nights.state(run)["closed"]
+    assert "nothing to close" in browser.followed(browser.post(f"/tasks/{run}/cancel", note="once more")).text
+
+
+def test_a_cancel_that_comes_too_late_still_closes_the_day(nights: Nights, browser: Browser) -> None:
+    browser.post(f"/tasks/{nights.fail('pay', MONDAY)}/cancel", note="paid in psql")
+    assert nights.undone() == []
+
+
 def test_pages_show_the_kind_of_a_job_and_its_undone_days(nights: Nights, browser: Browser) -> None:
     nights.miss("pay", MONDAY, MONDAY)
     assert nights.undone() == [f"pay {MONDAY} missed"]
