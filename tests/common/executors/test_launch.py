@@ -1,5 +1,6 @@
 """Programs that are started inside their control group, and the library that does it."""
 
+import fcntl
 import os
 import re
 from pathlib import Path
@@ -67,6 +68,24 @@ def test_one_call_runs_a_short_program_to_its_proved_end(tmp_path: Path, groups:
 
     assert until(ended_in_one_call) == (code, -1, True)
     token.close()
+
+
+@pytest.mark.needs("control groups", "cc")
+def test_a_program_neither_gets_nor_changes_the_descriptors_of_the_agent(tmp_path: Path, groups: ControlGroups) -> None:
+    groups.launcher = Launcher(compile_and_load().run)
+    executor = ShellExecutor(ExecutorContext(tmp_path, enclosures=groups))
+    with (tmp_path / "private").open("w") as below_its_pipe:
+        os.set_inheritable(below_its_pipe.fileno(), True)
+        above_its_pipe = fcntl.fcntl(below_its_pipe, fcntl.F_DUPFD, 500)
+        descriptors = (0, 1, 2, below_its_pipe.fileno(), above_its_pipe)
+        before = [os.fstat(descriptor).st_ino for descriptor in descriptors]
+
+        attempt = Attempt(executor, task_of(["sh", "-c", "ls /proc/$$/fd; true"]))
+
+        assert attempt.result().status is Status.SUCCESS
+        assert attempt.log.split() == ["0", "1", "2"]
+        assert [os.fstat(descriptor).st_ino for descriptor in descriptors] == before
+        os.close(above_its_pipe)
 
 
 @with_each_group_kind
