@@ -27,6 +27,15 @@ def read_format(redis: Redis, keys: Keys) -> int:
     return found
 
 
+def is_of_earlier_release(redis: Redis, keys: Keys) -> bool:
+    """Return whether an earlier release has certainly written the store last. Writes nothing. Raises Unavailable."""
+    if read_format(redis, keys) == FORMAT:
+        return False
+    # Stores without a number have the epoch of their leader under this name.
+    with redis_errors():
+        return bool(redis.exists(keys.format, f"{keys.namespace}leader:epoch"))
+
+
 def needs_migration(redis: Redis, keys: Keys) -> bool:
     """Return whether the store has an earlier format. A new store gets ours. Raises Outdated and Unavailable."""
     if read_format(redis, keys) == FORMAT:

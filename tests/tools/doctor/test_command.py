@@ -87,6 +87,16 @@ def test_with_only_warnings_it_ends_with_0(doctor: Doctor, redis: Redis) -> None
     assert (result.exit_code, rows(result)["foreign keys *"][0]) == (ExitCode.OK, "warn")
 
 
+def test_a_store_that_is_not_migrated_is_neither_judged_nor_repaired(doctor: Doctor, redis: Redis) -> None:
+    redis.set("leader:epoch", "7")
+    lose(redis)
+    result = doctor("--repair")
+    report = rows(result)
+    assert (result.exit_code, report["redis"][0]) == (ExitCode.USAGE, "ok")
+    assert "the format of an earlier release" in report["queues"][1]
+    assert not redis.exists("queue:pending")
+
+
 def test_a_problem_ends_with_1_until_it_is_repaired(doctor: Doctor, redis: Redis) -> None:
     lose(redis)
     result = doctor()
