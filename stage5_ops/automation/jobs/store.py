@@ -60,6 +60,9 @@ class StoredJob(JobHash):
     @property
     def title(self) -> str:
         """Its name for people; '' without one."""
+        if '"title"' not in self.summary_json:
+            # Lists ask for the titles of all jobs, and parsing is most of that time.
+            return ""
         return self.summary.get("title") or ""
 
     @property

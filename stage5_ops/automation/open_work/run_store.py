@@ -1,7 +1,7 @@
 """Finds the piece of work of a stored run, also if its job has another rule by now, or the run is older than pieces."""
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from typing import NamedTuple
 
@@ -40,21 +40,25 @@ class RunWork(NamedTuple):
 
 
 def pieces_of_runs(
-    store: TaskStore, refs: Sequence[RunRef], names: Names, rule_of: Callable[[str], Rule]
+    store: TaskStore, refs: Sequence[RunRef], names: Names, rules_of: Callable[[Sequence[str]], Mapping[str, Rule]]
 ) -> dict[RunRef, RunWork]:
     """Return the whole run and its work for each of these that the caller may see. A step stands for its workflow.
 
-    `rule_of` returns the present rule of a job. Raises Unavailable.
+    `rules_of` returns the present rules of some jobs. Raises Unavailable.
     """
     runs = _with_workflows(store, refs)
-    found = {}
+    seen = []
     for ref in refs:
         whole = _workflow_of(ref, runs[ref]) or ref
         run = runs[whole]
         owner = _owner_of(whole, run)
-        is_seen = owner and names.among([owner]) and names.saw(owner, run.created_at)
-        if is_seen and (piece := piece_of_run(rule_of(owner), whole, run)):
-            found[ref] = RunWork(whole, piece, run.created_at)
+        if owner and names.among([owner]) and names.saw(owner, run.created_at):
+            seen.append((ref, whole, owner))
+    rules = rules_of([owner for _, _, owner in seen])
+    found = {}
+    for ref, whole, owner in seen:
+        if piece := piece_of_run(rules[owner], whole, runs[whole]):
+            found[ref] = RunWork(whole, piece, runs[whole].created_at)
     return found
 
 

@@ -60,9 +60,21 @@ class OpenWorkStore:
         self._updates = Updates(store)
         self._reads = Scripts(store.redis, store.keys, f"{__package__}.scripts", only_read=True)
         self._writes = Scripts(store.redis, store.keys, f"{__package__}.scripts")
-        self.rule = cache(self._updates.rule)
-        """Returns the rule of a job, or of a schedule without one. It does not check who may see it."""
+        self._known_rules: dict[str, Rule] = {}
         self._owing_followers = cache(self._read_owing_followers)
+
+    def rule(self, job_id: str) -> Rule:
+        """Return the rule of a job, or of a schedule without one. It does not check who may see it."""
+        if job_id not in self._known_rules:
+            self._known_rules[job_id] = self._updates.rule(job_id)
+        return self._known_rules[job_id]
+
+    def _rules_of(self, job_ids: Sequence[str]) -> dict[str, Rule]:
+        """Like `rule` for many jobs, in one round trip."""
+        unknown = [job_id for job_id in dict.fromkeys(job_ids) if job_id not in self._known_rules]
+        for job_id, stored in zip(unknown, self._updates.stored_rules(unknown), strict=True):
+            self._known_rules[job_id] = stored.rule
+        return {job_id: self._known_rules[job_id] for job_id in job_ids}
 
     def rules(self, job_ids: Sequence[str]) -> list[RepairRule]:
         """Return the kind of each job, or schedule without a job. It does not check who may see them."""
@@ -150,7 +162,7 @@ class OpenWorkStore:
 
         Runs without a piece of work are left out. `doneBy` and `running` can be the run itself.
         """
-        runs = pieces_of_runs(self._store, refs, self._names, self.rule)
+        runs = pieces_of_runs(self._store, refs, self._names, self._rules_of)
         records = self.records([(each.piece.job_id, each.piece.work_id) for each in runs.values()])
         states = {}
         for ref, (run, piece, created_at) in runs.items():
@@ -169,7 +181,7 @@ class OpenWorkStore:
 
     def left_by_cancel(self, refs: Sequence[RunRef]) -> UndoneWork:
         """Return the work that stays undone if these runs are cancelled, or has since they were, and what to close."""
-        found = pieces_of_runs(self._store, refs, self._names, self.rule)
+        found = pieces_of_runs(self._store, refs, self._names, self._rules_of)
         records = self.records([(each.piece.job_id, each.piece.work_id) for each in found.values()])
         undone = {}
         to_close = {}

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 
 from common.features.schedules.store import StoredSchedule
 from stage5_ops.automation.jobs.store import StoredJob
@@ -44,6 +45,7 @@ class Entry:
         return "\t".join(parts)
 
 
+@lru_cache(8192)
 def _sort_text(name: str) -> str:
     """Return a text that sorts 2 before 10, and the common Chinese characters by pinyin, as GB 2312 does."""
     text = re.sub("0*([0-9]{1,9})", lambda number: f"{len(number[1])}{number[1]}", name.casefold())

@@ -16,7 +16,7 @@ from common.redis_client.fields import text_field
 from common.store.tasks import TaskStore
 from common.text.timestamps import from_seconds, to_seconds_or_zero
 from dts_client.json_types import ApiField
-from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.jobs.store import JobStore, StoredJob
 from stage5_ops.automation.notifications.failing.branches import FAILING, MAIN, is_of_job, is_schedule
 from stage5_ops.automation.notifications.failing.series import Series, own_schedule_id
 from stage5_ops.automation.notifications.failing.sorting import RunSorter
@@ -118,14 +118,15 @@ def last_failures(
     }
     all_ids = JobStore(store).ids(projects)
     jobs = read_jobs(store, all_ids, text_field(RECORD), text_field(FAILING), strict=False)
-    records = {job_id: _records(store, job_id, job) for job_id, job in zip(all_ids, jobs, strict=True)}
+    records = {job_id: _records(store, job_id, job) for job_id, job in zip(all_ids, jobs, strict=True) if job.fields}
     recorded = (job_id for job_id, own in records.items() if any(record.failures for record in own.values()))
     job_ids = sorted({*reader.suspects(all_ids), *of_own_schedule, *recorded})
     own_schedules = {own.schedule_id: own for own in store.schedules(job_ids) if own and own.owned_by_job}
-    for job_id, runs in zip(job_ids, reader.newest(job_ids, whole=True), strict=True):
+    newest_runs = reader.newest(job_ids, whole=True)
+    for job_id, job, runs in zip(job_ids, JobStore(store).read(job_ids), newest_runs, strict=True):
         series = Series(job_id, is_job=True, schedule=own_schedules.get(job_id))
         own = records.get(job_id, {})
-        lasts = _results_of_job(store, series, runs, own)
+        lasts = _results_of_job(store, series, job, runs, own)
         # Its newest runs may all be cancelled, or belong to other branches and jobs.
         lasts.setdefault(MAIN, of_own_schedule.get(job_id, _Result()))
         failures = (
@@ -196,10 +197,10 @@ def _failure(series: Series, branch: str, last: _Result, record: Record, names: 
 
 
 def _results_of_job(
-    store: TaskStore, series: Series, runs: Sequence[Run], records: Mapping[str, Record]
+    store: TaskStore, series: Series, job: StoredJob | None, runs: Sequence[Run], records: Mapping[str, Record]
 ) -> dict[str, _Result]:
     """Return the last result of each branch, given the runs with the newest first."""
-    sorter = RunSorter(store, series)
+    sorter = RunSorter(store, series, job)
     results: dict[str, _Result] = {}
     successes: list[Run] = []
     newest_success = _Result()

@@ -6,15 +6,16 @@ Messages, reminders and `dts status` all use it, so that they agree.
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, lru_cache
 
 from common.domain.errors import InvalidJob, InvalidSchedule
+from common.features.schedules.schedule import Schedule
 from common.features.schedules.store import StoredSchedule
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.chains import Chains
 from stage5_ops.automation.jobs.errors import InvalidParams
 from stage5_ops.automation.jobs.model import Job
-from stage5_ops.automation.jobs.store import JobStore
+from stage5_ops.automation.jobs.store import MAX_CACHED, JobStore, StoredJob
 from stage5_ops.automation.jobs.values import resolve_values
 from stage5_ops.automation.notifications.failing.branches import (
     IN_JOB,
@@ -36,8 +37,10 @@ ANY_TIME = datetime(2000, 1, 1, tzinfo=UTC)
 class RunSorter:
     """It reads definitions only when it needs them. Its methods raise Unavailable."""
 
-    def __init__(self, store: TaskStore, series: Series) -> None:
+    def __init__(self, store: TaskStore, series: Series, job: StoredJob | None = None) -> None:
+        """`job` is that of the series, if the caller has read it already."""
         self._store = store
+        self._job = job
         self._series = series
         self.unplanned = OTHER_PARAMS if series.is_job and series.schedule else MAIN
         """The branch of the runs by hand that no schedule repeats."""
@@ -89,12 +92,13 @@ class RunSorter:
         return schedule is not None and success.work == self._work_of(schedule)
 
     def _work_of(self, schedule: StoredSchedule | None) -> Work | None:
-        with suppress(InvalidSchedule, InvalidParams):
-            if job := self._job(self._series.job_id):
-                given = schedule.schedule.params if schedule else {}
-                known = {name: param for name, param in job.params.items() if name in given or not param.required}
-                return Work.without_dates(resolve_values(known, given, ANY_TIME, stored=given))
-        return None
+        job = self._job or JobStore(self._store).get(self._series.job_id)
+        if not job:
+            return None
+        schedule_json = schedule.spec_json if schedule else None
+        is_short = len(job.spec_json) + len(schedule_json or "") <= MAX_CACHED
+        work_of = _cached_work if is_short else _planned_work
+        return work_of(job.spec_json, schedule_json)
 
     def _follows(self, schedule_id: str) -> bool:
         """Return whether the schedule still starts the job, through any number of followers."""
@@ -102,8 +106,15 @@ class RunSorter:
         followed = Chains(self._store).leaders(self._series.job_id)
         return schedule is not None and Series.of_schedule(schedule).job_id in followed
 
-    def _job(self, job_id: str) -> Job | None:
-        with suppress(InvalidJob):
-            if stored := JobStore(self._store).get(job_id):
-                return stored.job
-        return None
+
+def _planned_work(job_json: str, schedule_json: str | None) -> Work | None:
+    """Return the work that a schedule gives a job, or without one that of the defaults. None if one is damaged."""
+    with suppress(InvalidJob, InvalidSchedule, InvalidParams):
+        params = Job.parse(job_json).params
+        given = {} if schedule_json is None else Schedule.parse(schedule_json).params
+        known = {name: param for name, param in params.items() if name in given or not param.required}
+        return Work.without_dates(resolve_values(known, given, ANY_TIME, stored=given))
+    return None
+
+
+_cached_work = lru_cache(2048)(_planned_work)
