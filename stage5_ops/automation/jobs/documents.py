@@ -180,7 +180,16 @@ class NeedingRun(TypedDict):
     name: str
 
 
-class JobRemoval(TypedDict):
+class AffectedRuns(TypedDict):
+    """What removing a job would do to its own runs."""
+
+    endsPlannedWork: bool
+    """Whether work of the job waits in a backfill or a repair, and so will not run."""
+    cancelledRuns: list[BriefRunDocument]
+    continuingRuns: list[BriefRunDocument]
+
+
+class JobRemoval(AffectedRuns):
     """What removing a job would do."""
 
     answer: str
@@ -189,7 +198,3 @@ class JobRemoval(TypedDict):
     """The error that the removal would raise because of `usedBy` or `neededBy`, or ''."""
     usedBy: list[JobUser]
     neededBy: list[NeedingRun]
-    endsPlannedWork: bool
-    """Whether work of the job waits in a backfill or a repair, and so will not run."""
-    cancelledRuns: list[BriefRunDocument]
-    continuingRuns: list[BriefRunDocument]

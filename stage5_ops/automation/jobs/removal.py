@@ -9,7 +9,7 @@ from common.domain.tracing import acting_as
 from common.features.admission.work import Way
 from common.store.tasks import TaskStore
 from stage5_ops.automation.jobs.changes import admit_job
-from stage5_ops.automation.jobs.documents import JobRemoval
+from stage5_ops.automation.jobs.documents import AffectedRuns, JobRemoval
 from stage5_ops.automation.jobs.references.checks import BrokenReference, problems_after, refusal_text
 from stage5_ops.automation.jobs.references.unfinished_runs import own_runs
 from stage5_ops.automation.jobs.store import JobStore, Writer
@@ -27,12 +27,19 @@ def preview_removal(store: TaskStore, job_id: str, writer: Writer) -> JobRemoval
     """Take the steps of `remove_job` without writing. Raises Rejected if the caller may not remove the job."""
     broken = _check(store, job_id, writer)
     answer = JobStore(store).delete(job_id, writer, dry_run=True)
-    waiting, started = own_runs(store, job_id)
     return {
         "answer": str(answer),
         "refusal": refusal_text(broken, "deleted") if broken else "",
         "usedBy": [{"kind": user.kind, "id": user.id} for user in broken if not user.run],
         "neededBy": [{"workflowId": user.id, "name": user.run} for user in broken if user.run],
+        **affected_runs(store, job_id),
+    }
+
+
+def affected_runs(store: TaskStore, job_id: str) -> AffectedRuns:
+    """Return the part of the preview that needs no check. A check reads all jobs and all waiting tasks."""
+    waiting, started = own_runs(store, job_id)
+    return {
         "endsPlannedWork": RecordStore(store).has_planned(job_id),
         "cancelledRuns": [run.brief() for run in waiting],
         "continuingRuns": [run.brief() for run in started],

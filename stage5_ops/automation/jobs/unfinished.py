@@ -17,7 +17,7 @@ def actual_removal(jobs: StoreJobs, job_id: str, preview: JobRemoval) -> JobRemo
     if not preview["cancelledRuns"]:
         return preview
     try:
-        continuing = jobs.preview_delete_job(job_id)["continuingRuns"]
+        continuing = jobs.affected_job_runs(job_id)["continuingRuns"]
     except DtsError:
         # The job is deleted, so the request must not fail any more.
         return preview

@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from click.testing import Result
@@ -13,6 +14,8 @@ from common.domain.errors import AlreadyDone
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.apply.schema import file_schema
 from stage5_ops.automation.jobs.console.filled_form import filled_form
+from stage5_ops.base.store import waiting_steps
+from stage5_ops.base.store.tasks import scan_tasks
 from tests.client.backend import ApiBackend
 from tests.stage5.automation.jobs.cli.conftest import _api, backend, client, dts
 from tests.stage5.automation.open_work.nights import DAY, MONDAY, NIGHTLY, SAME_DAY, TUESDAY, Nights
@@ -172,3 +175,18 @@ def test_a_run_that_the_same_prune_cancels_does_not_keep_its_child_job(backend: 
 
     assert "this cancels the runs of parent" in apply([PAY], "--prune").output
     assert nights.jobs.job("child") is None
+
+
+def test_a_prune_reads_the_waiting_tasks_as_often_for_many_jobs_as_for_one(
+    apply: Apply, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scans = Mock(wraps=scan_tasks)
+    monkeypatch.setattr(waiting_steps, "scan_tasks", scans)
+
+    def scans_to_prune(count: int) -> int:
+        apply([PAY, *({"jobId": f"sync-{number}", "task": PLAIN["task"]} for number in range(count))])
+        scans.reset_mock()
+        assert apply([PAY], "--prune").exit_code == ExitCode.OK
+        return scans.call_count
+
+    assert scans_to_prune(1) == scans_to_prune(5) > 0
