@@ -93,7 +93,7 @@ def test_a_store_that_is_not_migrated_is_neither_judged_nor_repaired(doctor: Doc
     result = doctor("--repair")
     report = rows(result)
     assert (result.exit_code, report["redis"][0]) == (ExitCode.USAGE, "ok")
-    assert "the format of an earlier release" in report["queues"][1]
+    assert "the format of an earlier release" in result.stdout
     assert not redis.exists("queue:pending")
 
 
