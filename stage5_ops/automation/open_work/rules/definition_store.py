@@ -11,7 +11,13 @@ from common.store.scripts import Scripts
 from common.store.tasks import TaskStore
 from common.text.formatting import json_object
 from stage5_ops.automation.open_work.keys import work_key
-from stage5_ops.automation.open_work.rules.definitions import Document, Sources, make_rule, rule_schedule
+from stage5_ops.automation.open_work.rules.definitions import (
+    Document,
+    Sources,
+    any_step_reads_time,
+    make_rule,
+    rule_schedule,
+)
 from stage5_ops.automation.open_work.rules.files import files_read_time
 from stage5_ops.automation.open_work.rules.rule import Rule, RuleSchedule, parse_timetable
 from stage5_ops.automation.open_work.rules.rule_store import SCRIPTS, RuleStore
@@ -54,6 +60,10 @@ class Definitions:
             self._rules[job_id] = old = old if old.job_id == job_id else Rule(job_id=job_id)
             self._rules[job_id] = self._make(old)
         return self._rules[job_id]
+
+    def reads_time(self, job_id: str) -> bool:
+        """Return whether the commands of a stored job name TASK_SCHEDULED_AT."""
+        return any_step_reads_time(self._job(job_id) or {}, self._sources)
 
     def users(self, job_id: str) -> list[str]:
         """Return the stored jobs and schedules whose rules depend on this job."""

@@ -173,6 +173,13 @@ def _tasks_of(definition: Document) -> list[Document]:
     return list(workflow["tasks"].values()) if workflow else [definition.get("task") or {}]
 
 
+def any_step_reads_time(definition: Document, sources: Sources) -> bool:
+    """Return whether a command of a job, or of the jobs of its steps, names TASK_SCHEDULED_AT."""
+    steps = _Steps()
+    _visit(definition, steps, sources)
+    return steps.reads_time
+
+
 def _reads_time(definition: Document, sources: Sources) -> bool:
     tasks = _tasks_of(definition)
     if SCHEDULED_AT in str([task.get(name) for task in tasks for name in ("content", "args", "http")]):

@@ -5,18 +5,22 @@ it also works in stage 4, which has no repairs.
 """
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 from common.domain.errors import InvalidJob, InvalidSchedule
 from common.features.schedules.documents import time_documents
 from common.features.schedules.runs import PendingRun
-from common.features.schedules.stage5 import Backfilled
+from common.features.schedules.stage5 import Backfilled, stored_calendars
 from common.features.schedules.store import StoredSchedule
 from common.features.schedules.timetable import load_zone
 from common.features.schedules.timing import format_time
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
 from stage5_ops.automation.open_work.owed.expected import Expected
+from stage5_ops.automation.open_work.owed.marks import times_of_series
+from stage5_ops.automation.open_work.rules.definition_store import Definitions
 from stage5_ops.automation.open_work.rules.pieces import Piece, scheduled_piece
+from stage5_ops.automation.open_work.rules.rule import Rule
 from stage5_ops.automation.open_work.updates import Updates
 from stage5_ops.automation.repairs.backfills.documents import BackfillPlan, PlannedTime
 from stage5_ops.automation.repairs.backfills.planning import BackfillPlanner, Plan
@@ -98,12 +102,30 @@ class ScheduleBackfill:
             other = self._turns.get(piece.work_id)
             if other is None or (turn in self._missing and other not in self._missing):
                 self._turns[piece.work_id] = turn
+        self._refuse_to_merge_times(rule)
         expected = [Expected(turn.time, self._pieces[turn]) for turn in self._turns.values()]
         try:
             plan = BackfillPlanner(self._store, self._owner).plan(expected)
         except InvalidJob as error:
             raise InvalidSchedule(error.args[0]) from None
         return plan._replace(items=list(filter(self._may_run, plan.items)))
+
+    def _refuse_to_merge_times(self, rule: Rule) -> None:
+        """One run stands for all times of its period. That loses work if the command tells those times apart."""
+        if rule.mode != "all" or rule.unit == "time" or not (self._has_jobs and self._missing):
+            return
+        piece = self._pieces[min(self._missing, key=attrgetter("time"))]
+        if not piece.period.label:
+            return
+        schedules = times_of_series(rule, stored_calendars(self._store.redis, self._store.keys), piece)
+        has_several_times = any(len(times.runs_of(piece.period.label)) > 1 for times in schedules)
+        if has_several_times and Definitions(self._store, Updates(self._store).rule).reads_time(self._owner):
+            english = (
+                "the job {0} reads TASK_SCHEDULED_AT, but its parameters make all times of {1} one piece of work, so a "
+                "backfill would run only one of them. If each time has its own work, remove its date parameter, or "
+                "give it `repair: last`"
+            )
+            raise InvalidSchedule(phrase("backfill.merged-times", english, self._owner, piece.period.label))
 
     def _may_run(self, item: Item) -> bool:
         """A time that has fired before its job had records may be done. And a schedule can't retry a run."""

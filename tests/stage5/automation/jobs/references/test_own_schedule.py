@@ -30,6 +30,19 @@ def test_it_is_made_changed_and_removed_with_the_job(system: System) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize(("until", "waiting"), [("2027-02-01T01:00Z", 0), ("2027-02-01T03:00Z", 2)])
+def test_a_backfill_does_not_merge_times_that_the_command_tells_apart(system: System, until: str, waiting: int) -> None:
+    reads_time = {"content": "./export $PARAM_DAY $TASK_SCHEDULED_AT"}
+    system.put_job(schedule=OWN, task=reads_time)
+    with pytest.raises(InvalidSchedule, match=r"a backfill would run only one of them.*`repair: last`"):
+        system.service.backfill_schedule("report", "2027-02-01T01:00Z", until, "bob")
+    system.put_job(schedule=OWN, task=reads_time, repair="last")
+    system.service.backfill_schedule("report", "2027-02-01T01:00Z", until, "bob")
+    assert len(system.runs()) == 1
+    assert len(system.store.schedules(["report"])[0].due.state.waiting) == waiting
+
+
+@pytest.mark.long
 def test_another_change_of_the_job_loses_no_time_that_is_due(system: System) -> None:
     system.put_job(schedule=OWN)
     system.leader.at("01:00:30")
