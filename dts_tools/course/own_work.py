@@ -14,8 +14,8 @@ _PACKAGES = {"dts_tools", "dts_start", "stage1_mvp", "stage2_zk", "stage3_kafka"
 """The packages of dts that have programs."""
 _BUILD_TOOLS = ("gradle-wrapper.jar", "maven-wrapper.jar")
 _DTS_COMMAND = re.compile(
-    r"""(?: ^ | [;&|(`] | \b(?:exec|env|run|nohup) | \w=\S* | -c ) \s* ["']? (?:\S*/)?
-    (dts \s+ (?: agent | server | tiny | up | learn \s+ \S+ \s+ --solution ) \b)""",
+    r"""(?: ^ | [;&|(`] | \b(?:exec|env|run|nohup) | \w=\S* | -c ) \s* (?: ["'] (?:[^"'\n]*/)? | \S*/ )?
+    (dts ["']? \s+ (?: agent | server | tiny | up | learn \s+ \S+ \s+ --solution ) \b)""",
     re.MULTILINE | re.VERBOSE,
 )
 

@@ -3,7 +3,6 @@
 import csv
 import json
 import shutil
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 from zipfile import ZipFile
@@ -54,7 +53,8 @@ def _compare(*folders: Path) -> Mapping[Path, SameAs]:
         ("python -m stage1_mvp agent", {}),
         (f"python -c 'import {MODULE}'", {}),
         ("dts agent", {}),
-        (f"{Path(sys.executable).with_name('dts')} tiny 1", {}),
+        ("/opt/dts/bin/dts tiny 1", {}),
+        ("'/home/ann/my projects/.venv/bin/dts' tiny 1", {}),
         ("dts learn 1.7 --solution | python", {}),
         ("python link.py", {}),
         ("python agent.py", {"agent.py": "import link"}),
