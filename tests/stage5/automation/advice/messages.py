@@ -234,6 +234,7 @@ ELSEWHERE = {
     "yaml.many-steps": "common/workflows/test_too_many.py",
     "items-no-list": "stage5/automation/jobs/flows/test_for_each.py",
     "job.scheduled-at": "stage5/automation/jobs/references/test_runs_by_hand.py",
+    "backfill.merged-times": "stage5/automation/jobs/references/test_own_schedule.py",
     "nested.untrusted": "stage5/access/trust/test_protected_jobs.py",
     "once.on-each": "stage5/automation/once/test_steps.py",
     "reference.boolean": "stage5/automation/jobs/flows/test_resolver.py",
