@@ -17,7 +17,8 @@ from typing import Any
 
 import click
 
-from benchmarks.server import JOB, _processor_seconds, _run_job
+from benchmarks.server import JOB, _run_job
+from benchmarks.server_usage import processor_seconds
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
@@ -58,7 +59,7 @@ def measure(server: ServerProcess, store: TaskStore, backlog: list[Submission], 
 def _counters(server: ServerProcess, store: TaskStore) -> tuple[float, float, float]:
     """The journal shrinks when the store rewrites it, so its growth can be negative."""
     info = store.redis.info()
-    return 100 * sum(_processor_seconds(server).values()), info["total_commands_processed"], info["aof_current_size"]
+    return 100 * sum(processor_seconds(server).values()), info["total_commands_processed"], info["aof_current_size"]
 
 
 def _with_new_server(env: Mapping[str, str], backlog: list[Submission], seconds: float) -> list[float]:

@@ -19,7 +19,7 @@ import click
 
 from benchmarks.apply import JOB
 from benchmarks.many_schedules import logged_in
-from benchmarks.server import _children_seconds, _processor_seconds
+from benchmarks.server_usage import children_seconds, processor_seconds
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.task import Submission
@@ -67,7 +67,7 @@ class Meter:
         click.echo(f"{name[:70]:70}{self._used() - before:7.2f} s ({time.monotonic() - began:.1f} s wall) {outcome}")
 
     def _used(self) -> float:
-        return time.process_time() + _children_seconds() + sum(_processor_seconds(self._site.server).values())
+        return time.process_time() + children_seconds() + sum(processor_seconds(self._site.server).values())
 
 
 def removals(site: Site, meter: Meter, count: int) -> None:

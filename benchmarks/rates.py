@@ -17,7 +17,8 @@ from statistics import median
 
 import click
 
-from benchmarks.server import JOB, _processor_seconds, _run_job
+from benchmarks.server import JOB, _run_job
+from benchmarks.server_usage import processor_seconds
 from common.clock import SystemClock
 from common.domain.ids import IdGenerator
 from common.domain.status import Status
@@ -43,9 +44,9 @@ def measure(server: ServerProcess, store: TaskStore, rate: int, tasks: int, seco
     yield 1000 * (time.monotonic() - submitted)
     threading.Event().wait(SETTLE)
     began = store.now()
-    used_before = sum(_processor_seconds(server).values())
+    used_before = sum(processor_seconds(server).values())
     threading.Event().wait(seconds)
-    yield 100 * (sum(_processor_seconds(server).values()) - used_before) / seconds
+    yield 100 * (sum(processor_seconds(server).values()) - used_before) / seconds
     yield 1000 * median(_run_job(server, 5, PAUSE))
     ended = _ended_with_rates(store)
     starts = sorted(to_seconds(task.started_at) for task in ended)
