@@ -6,11 +6,13 @@ any time and also twice. A task-manager does it within seconds, and so does whoe
 
 import json
 import logging
+import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
+from weakref import WeakValueDictionary
 
 from common.domain.errors import InvalidSchedule, Rejected, Unavailable
 from common.features.schedules.runs import PendingRun
@@ -48,6 +50,9 @@ AFTER_TROUBLE = 60
 """Seconds until a job is updated again whose data can't be read."""
 ALL = 100_000
 
+_job_locks: WeakValueDictionary[str, threading.RLock] = WeakValueDictionary()
+"""They only save time: after a large apply, the scan and each reader would otherwise update the same jobs."""
+
 
 class Updates:
     """Thread-safe; raises Unavailable."""
@@ -84,18 +89,23 @@ class Updates:
             return False
         for job_id, above in leaders.items():
             # The update of a leader can make that of its followers due.
-            if job_id in due or (due.intersection(above) and self._rules.due_among([job_id], self._store.now())):
+            if (job_id in due or due.intersection(above)) and self._update_if_due(job_id):
                 due.add(job_id)
-                self._update_or_postpone(job_id, now)
         return len(due) >= MOST_JOBS
 
-    def _update_or_postpone(self, job_id: str, now: float) -> None:
-        try:
-            self.update(job_id)
-        except Rejected, ValueError, KeyError, TypeError:
-            # Damaged data of one job must not hold up the others.
-            log.exception("the work of %s can't be recorded", job_id)
-            self._rules.postpone(job_id, now + AFTER_TROUBLE)
+    def _update_if_due(self, job_id: str) -> bool:
+        """Return whether the job has needed an update."""
+        with _job_locks.setdefault(job_id, threading.RLock()):
+            now = self._store.now()
+            if not self._rules.due_among([job_id], now):
+                return False
+            try:
+                self.update(job_id)
+            except Rejected, ValueError, KeyError, TypeError:
+                # Damaged data of one job must not hold up the others.
+                log.exception("the work of %s can't be recorded", job_id)
+                self._rules.postpone(job_id, now + AFTER_TROUBLE)
+        return True
 
     def inputs(self) -> Inputs:
         """Return a reader of inputs for one call."""
@@ -152,7 +162,8 @@ class Updates:
             {"from": each.piece.work_id, "piece": under_rule(rule, each.piece).document(), "hasOnce": has_once}
             for each in old
         ]
-        self._rules.move(stored, moves)
+        if moves:
+            self._rules.move(stored, moves)
         unrecognized = [each for each in records if each.fields["state"] in SETTLED and lacks_key(rule, each.piece)]
         return max(map(_last_day_of, unrecognized), default="")
 

@@ -88,8 +88,6 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
     step_days = sorted((day for day in steps.days if has_step_days and day.type == period_type), key=repr)
     # A follower with changing values has those to tell its runs apart.
     needs_time = mode == "all" and not (days or step_days) and (steps.reads_time or not passed)
-    is_daily = not leader and (_has_one_time_a_day(schedules, sources.now) if schedules else old.unit != "time")
-    unit: Literal["day", "time"] = "day" if is_daily else "time"
     above = [job_id for of_leader in leaders for job_id in (of_leader.job_id, *of_leader.sources)]
     rule = Rule(
         job_id=old.job_id,
@@ -105,7 +103,7 @@ def make_rule(old: Rule, definition: Document, schedules: Sequence[RuleSchedule]
         passed=tuple(passed),
         keys=tuple(sorted(keys.difference(days, old.days if mode != "once" else ()))),
         step_days=tuple(step_days),
-        unit=unit if needs_time else "",
+        unit=_unit(old, schedules, leader, sources.now) if needs_time else "",
         timezone=(definition.get("timezone") or "") if old.kind == "job" else "",
         schedules=tuple(schedules),
         leader=leader,
@@ -217,6 +215,12 @@ def _days_of_step(step: Document, job: Document, rule: Rule) -> list[StepDay]:
         for shift in shifts
         if shift
     ]
+
+
+def _unit(old: Rule, schedules: Sequence[RuleSchedule], leader: Leader | None, now: float) -> Literal["day", "time"]:
+    """Return what tells the runs apart, for a job whose parameters don't."""
+    is_daily = not leader and (_has_one_time_a_day(schedules, now) if schedules else old.unit != "time")
+    return "day" if is_daily else "time"
 
 
 def _has_one_time_a_day(schedules: Sequence[RuleSchedule], now: float) -> bool:
