@@ -45,6 +45,19 @@ class Change:
     stays_trusted: bool = False
     """Whether it is trusted, and only its source changes."""
 
+    @property
+    def pauses(self) -> bool:
+        """Whether it pauses a schedule, or takes a job's own schedule away."""
+        new = {field["field"]: field["new"] for field in self.fields}
+        times = [new[name] for name in ("schedule.cron", "schedule.every") if name in new]
+        loses_schedule = self.action == "change" and bool(times) and not any(times)
+        return loses_schedule or bool(new.get("paused") or new.get("schedule.paused"))
+
+    @property
+    def stops_runs(self) -> bool:
+        """Whether it deletes or pauses a job or a schedule."""
+        return self.step["kind"] in ("job", "schedule") and (self.action == "delete" or self.pauses)
+
     def document(self) -> AppliedChange:
         file, line = (self.definition.file.name, self.definition.line) if self.definition else (None, None)
         kind, object_id = self.step["kind"], self.step["id"]
