@@ -204,7 +204,7 @@ def _decompressed(raw: bytes, encoding: str, max_bytes: int) -> bytes:
 
 
 def _too_large(max_bytes: int) -> Problem:
-    return Problem(problems.TOO_LARGE, f"the limit is {max_bytes:,} bytes")
+    return Problem(problems.TOO_LARGE, f"the request is too large; the limit is {max_bytes:,} bytes")
 
 
 def _check_json(raw: bytes) -> None:

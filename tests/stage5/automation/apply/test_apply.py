@@ -251,3 +251,14 @@ def test_a_second_rate_of_a_key_is_named_once_within_a_project(site: Site) -> No
     within, between = [warning for warning in warnings if "two rates" in warning]
     assert "job both: workflow.tasks.b.rates.api: the key api has two rates, 2/m and 1/s" in within
     assert "job slow: task.rates.api: the key api has two rates, 4/m and 60/m" in between
+
+
+def test_files_that_are_too_large_together_are_refused_with_the_setting(site: Site, tmp_path: Path) -> None:
+    for name in ("large-a", "large-b"):
+        (tmp_path / f"{name}.yaml").write_text(job(name, more="# a comment\n" * 400_000))
+
+    refused = site.dts("apply", tmp_path)
+
+    assert "the request is too large; the limit is 8,388,608 bytes. Nothing was changed" in refused.stderr
+    assert "DTS_API_BODY" in refused.stderr
+    assert refused.returncode == 2
