@@ -65,6 +65,18 @@ class ProjectType(click.ParamType):  # type: ignore[type-arg]  # generic only si
         return project_ids(ctx, incomplete)
 
 
+class NoteType(click.ParamType):  # type: ignore[type-arg]  # generic only since click 8.4
+    """A note or reason. If the user has left it out, click would take the next option for it."""
+
+    name = "text"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        if re.fullmatch(r"--?[a-z][a-z-]*(=.*)?", text := str(value)):
+            self.fail(f"it needs a text, but {text.partition('=')[0]} looks like the next option.", param, ctx)
+        return text
+
+
+NOTE = NoteType()
 PROJECT_ID = ProjectType()
 TASK_ID = TaskIdType()
 RUN = RunType()

@@ -26,13 +26,13 @@ def report_undone_days(http: Http, run_ids: Sequence[str]) -> None:
     # Stages 1 to 4 have no jobs.
     with suppress(DtsError):
         for batch in batches(run_ids, BATCH):
-            for work in _ask_if_cancelled(http, batch)["work"]:
+            for work in ask_if_cancelled(http, batch)["work"]:
                 print_note(_describe_undone(work))
 
 
 def close_days(http: Http, run_ids: Sequence[str], note: str) -> ExitCode:
     """Close the work of these cancelled runs, or say why not. Raises DtsError if their work can't be read."""
-    found = {run["runId"]: run for batch in batches(run_ids, BATCH) for run in _ask_if_cancelled(http, batch)["runs"]}
+    found = {run["runId"]: run for batch in batches(run_ids, BATCH) for run in ask_if_cancelled(http, batch)["runs"]}
     codes = [ExitCode.OK]
     to_close = {}
     for run_id in run_ids:
@@ -64,7 +64,8 @@ def report_followers(closed: Mapping[str, Any]) -> None:
             print_note(f"The follower {_name(work)} stays undone. Run it with `{command}`, or close it too.")
 
 
-def _ask_if_cancelled(http: Http, run_ids: Sequence[str]) -> Mapping[str, Any]:
+def ask_if_cancelled(http: Http, run_ids: Sequence[str]) -> Mapping[str, Any]:
+    """Return the `work` that a cancel of these runs leaves undone, and for each of the `runs` what can be closed."""
     return http.ask("GET", f"{PATH}/if-cancelled", query=[("run", run_id) for run_id in run_ids])
 
 

@@ -85,6 +85,10 @@ OPTION_ADVICE = {
     ),
     **dict.fromkeys(("--body", "--value"), "A secret's value comes from a prompt, or `dts secret set NAME < FILE`."),
     **dict.fromkeys(("ps -a", "ps --all", "list --all"), "`dts list` shows running and ended tasks."),
+    **dict.fromkeys(
+        ("backfill --from", "backfill --until", "backfill --to", "backfill --hours", "backfill --months"),
+        "`dts backfill JOB --days A..B` takes a range of days, hours or months.",
+    ),
     "approve --wait": "Approve it, and then use `dts wait RUN`.",
     "logs --step": "Name the step after its run, like `dts logs release#42.build`.",
     "apply -f": "Name the files without an option: `dts apply FILE`.",

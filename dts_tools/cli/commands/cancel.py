@@ -9,7 +9,7 @@ import click
 
 from common.domain.errors import DtsError
 from common.domain.status import Answer, Status
-from dts_tools.cli.options import RUN, json_option, tasks_option
+from dts_tools.cli.options import NOTE, RUN, json_option, tasks_option
 from dts_tools.cli.task_actions import BY, Outcome, change_runs, outcomes_of, print_outcomes
 from dts_tools.output.exit_codes import ExitCode
 
@@ -36,6 +36,7 @@ _CANCELLED = {
     "--close",
     "note",
     metavar="NOTE",
+    type=NOTE,
     help="After the cancel, close the day of this run with this note, so that it does not run again.",
 )
 @json_option
@@ -66,8 +67,8 @@ def cancel(
     closes the day of a manual run.
 
     \b
-    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended, or --close closed nothing · 5 no server
-      With several runs, the highest code.
+    Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended · 5 no server
+      With --close, 4 means that nothing was closed. With several runs, the highest code.
     """
     from dts_tools.cli.connection import open_tasks
     from dts_tools.cli.undone_days import close_days, report_undone_days
@@ -80,6 +81,8 @@ def cancel(
             partial(_cancel_workflow, connection, always=always),
         )
         outcomes = list(change_runs(connection, task_ids, tasks, workflow))
+        if note:
+            outcomes = list(map(_accept_ended, outcomes))
         code = print_outcomes(outcomes, as_json=as_json)
         if note:
             # Also close the day of a run that has failed just before the cancel.
@@ -88,6 +91,13 @@ def cancel(
         elif connection.api:  # Without a server, the routes would have to be loaded first.
             report_undone_days(connection.http, [outcome.id for outcome in outcomes if not outcome.code])
         ctx.exit(code)
+
+
+def _accept_ended(outcome: Outcome) -> Outcome:
+    """With --close, a run that has ended is no failure, because its day can still be closed."""
+    if outcome.answer is not Answer.TERMINAL:
+        return outcome
+    return outcome._replace(code=ExitCode.OK, text=outcome.text.removeprefix("refused: "))
 
 
 def _cancel_tasks(connection: TaskConnection, task_ids: Sequence[str], *, as_json: bool) -> list[Outcome]:

@@ -4,14 +4,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from dts_tools.cli.options import RUN, api_option, json_option
+from dts_tools.cli.options import NOTE, RUN, api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.base.confirmation import confirm
 
 if TYPE_CHECKING:
     from stage5_ops.automation.approvals.terminal import ApprovalApi
 
-_comment = click.option("-m", "--comment", metavar="TEXT", default="", help="Kept in the history of the task.")
+_comment = click.option("-m", "--comment", type=NOTE, default="", help="Kept in the history of the task.")
 _yes = click.option("-y", "--yes", is_flag=True, help="Don't ask.")
 
 

@@ -1,14 +1,15 @@
 """`dts job close`."""
 
 import sys
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
 from dts_client.json_types import Document
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.options import NOTE, api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.automation.jobs.cli.completion import job_ids
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 @click.command(short_help="Close open work that need not run.")
 @click.argument("name", metavar="JOB|RUN", shell_complete=job_ids)
-@click.option("--note", "notes", required=True, metavar="TEXT", multiple=True, help="Why it need not run.")
+@click.option("--note", "notes", required=True, type=NOTE, multiple=True, help="Why it need not run.")
 @click.option(
     "--day",
     "days",
@@ -187,12 +188,30 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
     of_job = _open_work_of(api, job_id) or _open_work_of(api, _job_of(api, name))
     if found := [work for work in of_job if any(name in run.values() for run in (work["run"], work["running"]) if run)]:
         return found
+    # The day of a manual run is not listed, because no schedule has asked for it.
+    unlisted = _work_to_close(api, name)
+    if unlisted["work"] and unlisted["work"]["workId"] not in [work["workId"] for work in of_job]:
+        return [unlisted["work"]]
+    if unlisted["refusal"]:
+        raise NotFound(f"{name} has no open work, because {unlisted['refusal']}")
     if of_job:
         listed = ", ".join(map(describe_work, of_job[:MOST_NAMED]))
         raise NotFound(f"{name} is not the newest failed run of any open work. These are: {listed}")
     if not _is_known(api, name, job_id):
         raise api.no_such_job(job_id)
     raise NotFound(f"{name} has no open work. `dts status` lists what is open")
+
+
+def _work_to_close(api: JobApi, name: str) -> Mapping[str, Any]:
+    """Return the `work` that `dts cancel --close` would close for this run, or its `refusal`. Both can be empty."""
+    from dts_tools.cli.run_names import id_of, is_id
+    from dts_tools.cli.undone_days import ask_if_cancelled
+
+    with suppress(NotFound):
+        run_id = id_of(api.connection, name)
+        if is_id(run_id) and (runs := ask_if_cancelled(api.http, [run_id])["runs"]):
+            return cast("Mapping[str, Any]", runs[0])
+    return {"work": None, "refusal": ""}
 
 
 def _is_known(api: JobApi, name: str, job_id: str) -> bool:

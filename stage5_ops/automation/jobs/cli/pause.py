@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, cast
 import click
 
 from dts_tools.cli.errors import NotFound
-from dts_tools.cli.options import api_option, json_option
+from dts_tools.cli.options import NOTE, api_option, json_option
 from dts_tools.output.console import print_json, print_note
 from stage5_ops.automation.jobs.cli.completion import job_ids
 from stage5_ops.automation.pause_records.documents import PATH, NewPause, Resumed
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @click.command(short_help="Pause jobs, now or for a planned period.")
 @click.argument("jobs", metavar="JOB...", nargs=-1, required=True, shell_complete=job_ids)
-@click.option("--reason", required=True, metavar="TEXT", help="Why. `dts status` and the console show it.")
+@click.option("--reason", required=True, type=NOTE, help="Why. `dts status` and the console show it.")
 @click.option("--from", "start", metavar="TIME", help="Begin at this time, like 2027-01-07T22:00Z. Default: now.")
 @click.option("--until", "end", metavar="TIME", help="Resume automatically at this time.")
 @json_option

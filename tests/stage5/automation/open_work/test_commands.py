@@ -238,7 +238,34 @@ def test_a_cancel_names_the_day_that_stays_undone_or_closes_it(dts: Dts, nights:
 
 
 def test_a_cancel_that_comes_too_late_still_closes_the_day(dts: Dts, nights: Nights) -> None:
-    assert "Closed: pay for 2026-06-04" in dts("cancel", nights.fail("pay", "2026-06-04"), "--close", "psql").stderr
+    closing = dts("cancel", nights.fail("pay", "2026-06-04"), "--close", "psql")
+
+    assert "Closed: pay for 2026-06-04" in closing.stderr
+    assert "refused" not in closing.output
+    assert closing.exit_code == ExitCode.OK
+
+
+def test_an_option_is_not_taken_for_a_forgotten_note(dts: Dts, nights: Nights) -> None:
+    run = nights.fire("pay", "2026-06-04")
+    for words in (("cancel", run, "--close", "--note", "x"), ("job", "close", "pay", "--note", "--json")):
+        refused = dts(*words)
+        assert "looks like the next option" in refused.stderr
+        assert refused.exit_code == ExitCode.USAGE
+    assert nights.ready() == [run]
+    assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
+
+
+def test_a_manual_run_is_closed_by_its_name_once_it_has_failed(dts: Dts, nights: Nights) -> None:
+    run = nights.run("pay", day=FRIDAY)
+    assert "dts cancel 'pay#4' --close NOTE" in dts("job", "close", "pay#4", "--note", "too early").stderr
+    nights.finish(run, ok=False)
+
+    assert dts("job", "close", "pay#4", "--note", "paid in psql").exit_code == ExitCode.OK
+
+    assert "because its work is already closed" in dts("job", "close", run, "--note", "once more").stderr
+    assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
+    with pytest.raises(AlreadyDone, match="paid in psql"):
+        nights.run("pay", day=FRIDAY)
 
 
 @pytest.mark.parametrize("fields", [{}, {"once": ["day", "region"]}], ids=["all", "once"])
