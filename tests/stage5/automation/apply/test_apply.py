@@ -260,5 +260,5 @@ def test_files_that_are_too_large_together_are_refused_with_the_setting(site: Si
     refused = site.dts("apply", tmp_path)
 
     assert "the request is too large; the limit is 8,388,608 bytes. Nothing was changed" in refused.stderr
-    assert "DTS_API_BODY" in refused.stderr
+    assert "in one request. Raise DTS_API_BODY on the server" in refused.stderr
     assert refused.returncode == 2
