@@ -64,7 +64,7 @@ def cancel(
 
     For some scheduled jobs, dts tracks whether each day's work is done (see `dts job days`). If you cancel a
     scheduled run of such a job, its day is listed as not done until you run that day again or close it. --close also
-    closes the day of a manual run.
+    closes the day of a manual run, and that of a run that has already failed.
 
     \b
     Exit codes: 0 cancelled or requested · 3 not found · 4 it had ended · 5 no server

@@ -179,11 +179,16 @@ def _name_days(work: OpenWork, among: Sequence[OpenWork]) -> str:
     return " ".join([*days, *own]) if days else ""
 
 
-def describe_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
+def name_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
     """Return a text like `pay#3 for 2027-01-04`. `among` is the other work of its job."""
-    text = work["run"]["name"] if work["run"] else "a run"
-    if days := _name_days(work, among):
-        text += f" for {days}"
+    run = work["run"]["name"] if work["run"] else "a run"
+    days = _name_days(work, among)
+    return f"{run} for {days}" if days else run
+
+
+def describe_work(work: OpenWork, among: Sequence[OpenWork] = ()) -> str:
+    """Return the name of some work, and why it is open."""
+    text = name_work(work, among)
     if work["leftOutByPause"]:
         text += f" (left out by {_name_pause(work)})"
     if why := _why_open(work):

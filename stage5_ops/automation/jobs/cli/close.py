@@ -2,7 +2,6 @@
 
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, cast
 
 import click
@@ -100,15 +99,15 @@ def _no_work(name: str, wanted: Sequence[str]) -> str:
 def _close_listed(
     api: JobApi, chosen: Sequence[OpenWork], listed: Sequence[OpenWork], note: str, *, as_json: bool
 ) -> Document:
-    from stage5_ops.automation.open_work.terminal import PATH, describe_work
+    from stage5_ops.automation.open_work.terminal import PATH, name_work
 
     body = {"jobId": chosen[0]["jobId"], "workIds": [work["workId"] for work in chosen], "note": note}
     answer = api.http.ask("POST", f"{PATH}/close", body, again=False)
     for work in () if as_json else chosen:
         if work["workId"] in answer["closed"]:
-            print_note(f"Closed: {describe_work(work, listed)}")
+            print_note(f"Closed: {name_work(work, listed)}")
         elif not answer["running"]:
-            print_note(f"No longer open: {describe_work(work, listed)}")
+            print_note(f"No longer open: {name_work(work, listed)}")
     return answer
 
 
@@ -203,14 +202,16 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
 
 
 def _work_to_close(api: JobApi, name: str) -> Mapping[str, Any]:
-    """Return the `work` that `dts cancel --close` would close for this run, or its `refusal`. Both can be empty."""
+    """Return the `work` that `dts cancel --close` would close for this run, or its `refusal`.
+
+    Both can be empty. Raises NotFound if no run has this number.
+    """
     from dts_tools.cli.run_names import id_of, is_id
     from dts_tools.cli.undone_days import ask_if_cancelled
 
-    with suppress(NotFound):
-        run_id = id_of(api.connection, name)
-        if is_id(run_id) and (runs := ask_if_cancelled(api.http, [run_id])["runs"]):
-            return cast("Mapping[str, Any]", runs[0])
+    run_id = id_of(api.connection, name)
+    if is_id(run_id) and (runs := ask_if_cancelled(api.http, [run_id])["runs"]):
+        return cast("Mapping[str, Any]", runs[0])
     return {"work": None, "refusal": ""}
 
 

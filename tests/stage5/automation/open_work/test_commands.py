@@ -260,8 +260,10 @@ def test_a_manual_run_is_closed_by_its_name_once_it_has_failed(dts: Dts, nights:
     assert "dts cancel 'pay#4' --close NOTE" in dts("job", "close", "pay#4", "--note", "too early").stderr
     nights.finish(run, ok=False)
 
-    assert dts("job", "close", "pay#4", "--note", "paid in psql").exit_code == ExitCode.OK
+    closing = dts("job", "close", "pay#4", "--note", "paid in psql")
+    assert (closing.exit_code, closing.stderr) == (ExitCode.OK, f"Closed: pay#4 for {FRIDAY}\n")
 
+    assert "there is no run pay#99" in dts("job", "close", "pay#99", "--note", "a typo").stderr
     assert "because its work is already closed" in dts("job", "close", run, "--note", "once more").stderr
     assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
     with pytest.raises(AlreadyDone, match="paid in psql"):
