@@ -17,7 +17,7 @@ pytestmark = pytest.mark.long
 
 DOCS = Path(__file__).parents[3] / "docs"
 FOLDER = os.environ.get("DTS_PICTURES")
-"""Where to store all pictures. Without it, a short history and one picture show that they can be made."""
+"""Where to store all pictures. Without it, one picture shows that they can be made."""
 LARGEST = 100_000
 """How many bytes a picture may have."""
 PICTURES = {
@@ -44,7 +44,7 @@ def test_the_manual_shows_all_pictures() -> None:
 def console(chrome: Chrome, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     # A busy machine must not look like an outage.
     monkeypatch.setattr("stage5_ops.console.caching_service.WITHIN", PATIENCE)
-    with sample_console(days=16 if FOLDER else 1) as api:
+    with sample_console(days=16) as api:
         yield Page(chrome, api).url
 
 
