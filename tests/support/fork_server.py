@@ -18,6 +18,7 @@ import os
 import pkgutil
 import select
 import shlex
+import signal
 import socket
 import sys
 import tempfile
@@ -64,6 +65,8 @@ def _pidfd(pid: int) -> int:
 def _entered(order: dict[str, Any], files: Sequence[int]) -> dict[str, Any]:
     """Give this process the ordered streams, directory and environment."""
     answers, *streams = files
+    # Under `nohup`, this server ignores the signal if it was started outside a test.
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
     for stream, number in zip(streams, (1, 2, 0), strict=False):
         os.dup2(stream, number)
     if order.get("own_session"):
