@@ -33,7 +33,7 @@ ALIASES = {
 """Each command's other names, in any group. A command that really has such a name always wins."""
 
 BORROWED = {
-    "job": "run apply logs wait cancel retry",
+    "job": "run apply logs wait cancel retry backfill",
     "schedule": "logs wait",
     "workflow": "get logs wait cancel retry trace artifacts approve",
     "server": "status backup restore",
@@ -46,8 +46,6 @@ _FROM_FILES = "Jobs come from files: `dts apply FILE` adds or changes one, and `
 ADVICE = {
     "job add": _FROM_FILES,
     "job set": _FROM_FILES,
-    "job pause": "`dts schedule pause JOB` pauses a job's schedule.",
-    "job resume": "`dts schedule resume JOB` resumes a job's schedule.",
     "schedule set": "`dts schedule add ID --replace …` or `dts schedule apply FILE` changes a schedule.",
     "schedule start": "`dts schedule run ID` starts a run now, and `dts schedule resume ID` ends a pause.",
     "schedule history": "`dts schedule get ID` shows its last runs.",
@@ -89,6 +87,10 @@ OPTION_ADVICE = {
         ("backfill --from", "backfill --until", "backfill --to", "backfill --hours", "backfill --months"),
         "`dts backfill JOB --days A..B` takes a range of days, hours or months.",
     ),
+    "backfill --days": "For the days of a job, use `dts backfill JOB --days A..B`.",
+    **dict.fromkeys(("close --reason", "close --comment"), "Say why with --note."),
+    **dict.fromkeys(("pause --note", "pause --comment"), "Say why with --reason."),
+    **dict.fromkeys(("approve --note", "approve --reason", "reject --note", "reject --reason"), "Say why with -m."),
     "approve --wait": "Approve it, and then use `dts wait RUN`.",
     "logs --step": "Name the step after its run, like `dts logs release#42.build`.",
     "apply -f": "Name the files without an option: `dts apply FILE`.",

@@ -24,6 +24,7 @@ SAME = {
     **{f"{group} create": f"{group} add" for group in ("schedule", "calendar", "secret", "token", "project")},
     "job run": "run",
     "job rm": "job remove",
+    "job backfill": "backfill",
     "job runs": "job history",
     "jobs": "job list",
     "runs": "list",
@@ -48,6 +49,10 @@ ADVISED = {
     "agent inspect web1": "`dts agent list`",
     "secret set db --body text": "`dts secret set NAME < FILE`",
     "schedule sing": "Choose one of: add, apply",
+    "schedule backfill nightly --days 2027-01-01..2027-01-03": "`dts backfill JOB --days A..B`",
+    "job close pay --reason holiday": "with --note",
+    "job pause pay --note upgrade": "with --reason",
+    "reject release#1 --reason late": "with -m",
 }
 
 

@@ -198,7 +198,10 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
         raise NotFound(f"{name} is not the newest failed run of any open work. These are: {listed}")
     if not _is_known(api, name, job_id):
         raise api.no_such_job(job_id)
-    raise NotFound(f"{name} has no open work. `dts status` lists what is open")
+    raise NotFound(
+        f"{name} has no open work. `dts status` lists what is open. A job that is only failing has nothing to close: "
+        "its next successful run ends that"
+    )
 
 
 def _work_to_close(api: JobApi, name: str) -> Mapping[str, Any]:
