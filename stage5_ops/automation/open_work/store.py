@@ -284,7 +284,9 @@ class OpenWorkStore:
 
     def _why_not_to_close(self, job_id: str, record: Record | None) -> str:
         if not self.rule(job_id).is_dated:
-            return f"the days of {job_id} don't count: it owes no work, and a failure ends with its next success"
+            return (
+                f"the days of {job_id} don't count, and this run leaves no open work; a later success makes up for it"
+            )
         if not record:
             return "its work has no record any more"
         return f"its work is already {record.settled_or_reason}"

@@ -6,7 +6,7 @@ from itertools import islice
 
 from common.domain.errors import InvalidJob
 from common.features.schedules.stage5 import CalendarLookup, stored_calendars
-from common.features.stage5.jobs.period_spellings import read_hour
+from common.features.stage5.jobs.period_spellings import checked_period
 from common.features.stage5.jobs.periods import start_of, type_of_label
 from common.store.tasks import TaskStore
 from common.text.phrases import phrase
@@ -24,7 +24,7 @@ def pieces_of_day(store: TaskStore, work: OpenWorkStore, job_id: str, day: str, 
     So closing a day with a failed hour leaves the later hours alone. `day` can also be the hour or month that is the
     period of the work. Raises InvalidJob if there is no such work, and Unavailable.
     """
-    day = _checked_period(day)
+    day = checked_period(day)
     listed = [each for row in work.of_jobs([job_id], all_reasons=True) for each in row["work"]]
     keys = [(job_id, each["workId"]) for each in listed if is_for_day(each, day) and has_values(each["params"], values)]
     if keys:
@@ -42,14 +42,6 @@ def pieces_of_day(store: TaskStore, work: OpenWorkStore, job_id: str, day: str, 
         english = "{} has no open work for {}, and no schedule asks for that work, so nothing was closed"
         raise InvalidJob(phrase("repairs.no-such-day", english, job_id, repr(wanted)))
     return pieces
-
-
-def _checked_period(text: str) -> str:
-    period = read_hour(text)
-    if type_of_label(period) and 1970 < start_of(period).year < date.max.year:
-        return period
-    english = "{} is not a date like 2027-03-01, an hour like 2027-03-01T05:00Z or a month like 2027-03"
-    raise InvalidJob(phrase("repairs.period", english, repr(text[:50])))
 
 
 def _has_too_many_times(rule: Rule, day: date, calendars: CalendarLookup) -> bool:

@@ -2,9 +2,10 @@
 
 import re
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 
-from common.features.stage5.jobs.periods import WORDS, PeriodType, Shift, label_at, shift_of, type_of_label
+from common.domain.errors import InvalidJob
+from common.features.stage5.jobs.periods import WORDS, PeriodType, Shift, label_at, shift_of, start_of, type_of_label
 from common.text.phrases import phrase
 
 _TIME = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}[-+:.0-9 Z]{0,25}")
@@ -17,6 +18,15 @@ def read_hour(text: str) -> str:
     """Return the label of a whole hour that has a zone, like 2027-03-01T06:00:00+01:00. Any other text stays."""
     time = _read_time(text)
     return label_at(time, _THIS_HOUR) if time and time.tzinfo and _is_whole_hour(time) else text
+
+
+def checked_period(text: str) -> str:
+    """Return the label of a typed date, hour or month. Raises InvalidJob."""
+    period = read_hour(text)
+    if type_of_label(period) and 1970 < start_of(period).year < date.max.year:
+        return period
+    english = "{} is not a date like 2027-03-01, an hour like 2027-03-01T05:00Z or a month like 2027-03"
+    raise InvalidJob(phrase("repairs.period", english, repr(text[:50])))
 
 
 def period_advice(period_type: PeriodType, text: str) -> str:

@@ -53,8 +53,7 @@ def close(
     \b
     Exit codes: 0 closed · 2 wrong usage, or in progress · 3 no such job or open work · 4 not allowed · 5 no server
     """
-    from common.features.stage5.jobs.period_spellings import read_hour
-    from common.features.stage5.jobs.periods import type_of_label
+    from common.features.stage5.jobs.period_spellings import checked_period, read_hour
     from dts_tools.cli.undone_days import report_followers
     from stage5_ops.automation.jobs.cli.connection import open_jobs
     from stage5_ops.automation.open_work.model import LONGEST_NOTE, has_values, in_progress_error, is_for_day
@@ -70,13 +69,13 @@ def close(
         listed = _open_work_of(api, name) or ([] if is_job else _work_of_run(api, name))
         matching = [work for work in listed if has_values(work["params"], params)]
         chosen = [work for work in matching if not days or any(is_for_day(work, day) for day in days)]
-        other_days = [day for day in dict.fromkeys(days) if not any(is_for_day(work, day) for work in matching)]
-        mistyped = [day for day in other_days if not (is_job and type_of_label(day))]
-        if mistyped or not (chosen or other_days):
-            raise NotFound(_no_work(name, [*mistyped, *params]))
+        unlisted = (day for day in dict.fromkeys(days) if not any(is_for_day(work, day) for work in matching))
+        other_days = list(map(checked_period, unlisted))
+        if not (is_job if other_days else chosen):
+            raise NotFound(_no_work(name, [*other_days, *params]))
         if not as_json:
             _confirm_several(chosen, days)
-        # These days come first, because the server refuses one that is mistyped.
+        # These days come first, because the server refuses one that no schedule asks for.
         answers = [_close_day(api, name, day, params, note, as_json=as_json) for day in other_days]
         answers += [_close_listed(api, chosen, listed, note, as_json=as_json)] if chosen else []
     answer = _joined(answers)
@@ -187,6 +186,8 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
     of_job = _open_work_of(api, job_id) or _open_work_of(api, _job_of(api, name))
     if found := [work for work in of_job if any(name in run.values() for run in (work["run"], work["running"]) if run)]:
         return found
+    if "#" in name and not (of_job or _is_known(api, name, job_id)):
+        raise api.no_such_job(job_id)
     # The day of a manual run is not listed, because no schedule has asked for it.
     unlisted = _work_to_close(api, name)
     if unlisted["work"] and unlisted["work"]["workId"] not in [work["workId"] for work in of_job]:
@@ -198,10 +199,8 @@ def _work_of_run(api: JobApi, name: str) -> list[OpenWork]:
         raise NotFound(f"{name} is not the newest failed run of any open work. These are: {listed}")
     if not _is_known(api, name, job_id):
         raise api.no_such_job(job_id)
-    raise NotFound(
-        f"{name} has no open work. `dts status` lists what is open. A job that is only failing has nothing to close: "
-        "its next successful run ends that"
-    )
+    manual = f". To close the day of a manual run, name that run, like {job_id}#12" if name == job_id else ""
+    raise NotFound(f"{name} has no open work. `dts status` lists what is open{manual}")
 
 
 def _work_to_close(api: JobApi, name: str) -> Mapping[str, Any]:

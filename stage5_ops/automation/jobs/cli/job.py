@@ -305,7 +305,7 @@ def remove(ctx: click.Context, job_id: str, dry_run: bool, as_json: bool) -> Non
     for warning in job_stop_warnings(job_id, removal, schedule) + lost_work_warnings(open_work):
         print_note(f"warning: {warning}")
     if found.get("source"):
-        print_note(f"It came from {found['source']}. Delete its file there, or the next `dts apply` creates it again.")
+        print_note(f"It came from {found['source']}. If it is still in that file, `dts apply` creates it again.")
 
 
 def _bundle_id(found: JobDocument, step: str) -> str:

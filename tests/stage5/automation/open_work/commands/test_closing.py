@@ -24,12 +24,21 @@ def test_a_run_closes_its_day_and_a_job_all_days(dts: Dts, nights: Nights, name:
     assert dts("audit").stdout.count("job.close") == 2
 
 
-@pytest.mark.parametrize("name", ["sync", "sync#1"])
-def test_closing_a_job_that_owes_nothing_says_what_ends_its_failure(dts: Dts, nights: Nights, name: str) -> None:
+@pytest.mark.parametrize(
+    ("name", "advice"),
+    [
+        ("sync", "name that run, like sync#"),
+        ("sync#1", "a later success makes up"),
+        ("snyc#1", "there is no job 'snyc'"),
+    ],
+)
+def test_closing_a_failed_manual_run_without_a_day_gives_advice(
+    dts: Dts, nights: Nights, name: str, advice: str
+) -> None:
     nights.put_job({"jobId": "sync", "task": {"content": "./sync"}})
     nights.finish(nights.run("sync"), ok=False)
     refused = dts("job", "close", name, "--note", "known")
-    assert "its next success" in refused.stderr
+    assert advice in refused.stderr
     assert refused.exit_code == ExitCode.NOT_FOUND
 
 
@@ -54,7 +63,8 @@ def test_a_closed_or_done_day_does_not_keep_the_others_open(dts: Dts, nights: Ni
     assert dts("job", "close", "pay", *settled, "--note", "again").exit_code == ExitCode.NOT_FOUND
     for mistyped in ("2026-06-31", "20260601", "monday"):
         refused = dts("job", "close", "pay", "--day", mistyped, "--day", TUESDAY, "--note", "by hand")
-        assert refused.exit_code == ExitCode.NOT_FOUND
+        assert "is not a date like 2027-03-01" in refused.stderr
+        assert refused.exit_code == ExitCode.USAGE
 
     closing = dts("job", "close", "pay", *settled, "--day", TUESDAY, "--note", "by hand")
 

@@ -109,7 +109,7 @@ def test_without_a_terminal_left_out_work_stays_open_and_is_closed_by_its_day(dt
     assert "To run it: dts retry --open pay" in resumed.stderr
     assert "a run for 2026-06-04 (left out by the pause 'upgrade' of ann)" in dts("status").stderr
 
-    assert dts("job", "close", "pay", "--day", "", "--note", "holiday").exit_code == ExitCode.NOT_FOUND
+    assert dts("job", "close", "pay", "--day", "", "--note", "holiday").exit_code == ExitCode.USAGE
     dts("job", "close", "pay", "--day", "2026-06-04", "--note", "holiday")
     assert nights.owed() == [f"pay {MONDAY}", f"pay {TUESDAY}"]
 
