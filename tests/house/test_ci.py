@@ -142,6 +142,21 @@ def test_a_function_that_ci_would_never_run_is_refused(tmp_path: Path) -> None:
     assert (done.returncode, "CI would never run test_rare" in done.stdout) == (2, True)
 
 
+@pytest.mark.parametrize(
+    ("instead", "code"),
+    [
+        ("test_it.py::test_short", 0),
+        ("test_it.py::test_gone", 2),
+        ("gone.py::test_short", 2),
+        ("test_it.py::test_rare", 2),
+    ],
+)
+def test_only_a_test_that_ci_runs_can_replace_a_trial(tmp_path: Path, instead: str, code: int) -> None:
+    tests = f"def test_short(): pass\n@pytest.mark.exhaustive(instead={instead!r})\ndef test_rare(): pass"
+    done = run(tmp_path, tests, "make")
+    assert (done.returncode, "CI would never run test_rare" in done.stdout) == (code, bool(code))
+
+
 def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None:
     done = run(tmp_path, WITH_NEEDS.replace("bwrap", "bwarp"), "make", options="-n2 -m 'not long'")
     assert (done.returncode, "unknown need 'bwarp'" in done.stdout + done.stderr) == (2, True)

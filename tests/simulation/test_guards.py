@@ -1,5 +1,7 @@
 """Without a guard, the simulation finds a violation, and `dts simulate --without` explains it."""
 
+from itertools import starmap
+
 import pytest
 from click.testing import CliRunner
 
@@ -10,6 +12,21 @@ from dts_simulation.plan import MEMBERS, MESSAGES, OUTAGES
 from dts_tools.cli.errors import CommandError
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from tests.simulation.conftest import Simulator
+from tests.support.selection import first_in_ci
+
+FIRST_SEEDS = [("boot", 7), ("spool", 1), ("requeue", 7), ("cancel", 4), ("limit", 5), ("wait", 2)]
+LIKELY_SEEDS = [
+    ("epoch", 1, "I12"),
+    ("attempt", 18, "I5"),
+    ("items", 1, "submit after SUCCESS"),
+    ("list", 1, "is not from its list"),
+    ("one-at-a-time", 3, "I45"),
+    ("never-began", 3, "I50"),
+    ("newer-run", 1, "I46"),
+    ("ask-again", 1, "I47"),
+    ("approved-revision", 1, "I48"),
+    ("rate", 5, "I51"),
+]
 
 
 def test_each_edit_changes_one_line_of_the_code() -> None:
@@ -52,9 +69,7 @@ def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without:
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("name", "first"), [("boot", 7), ("spool", 1), ("requeue", 7), ("cancel", 4), ("limit", 5), ("wait", 2)]
-)
+@pytest.mark.parametrize(("name", "first"), first_in_ci(starmap(pytest.param, FIRST_SEEDS), 2))
 def test_random_tasks_and_faults_find_a_missing_guard_too(simulator: Simulator, name: str, first: int) -> None:
     program = f"""
 from dts_simulation.plan import ClusterSize, Plan
@@ -71,21 +86,7 @@ for seed in range({first}, 1001):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(
-    ("name", "likely", "seen"),
-    [
-        ("epoch", 1, "I12"),
-        ("attempt", 18, "I5"),
-        ("items", 1, "submit after SUCCESS"),
-        ("list", 1, "is not from its list"),
-        ("one-at-a-time", 3, "I45"),
-        ("never-began", 3, "I50"),
-        ("newer-run", 1, "I46"),
-        ("ask-again", 1, "I47"),
-        ("approved-revision", 1, "I48"),
-        ("rate", 5, "I51"),
-    ],
-)
+@pytest.mark.parametrize(("name", "likely", "seen"), first_in_ci(starmap(pytest.param, LIKELY_SEEDS), 3))
 def test_the_faults_of_a_guard_find_that_it_is_missing(simulator: Simulator, name: str, likely: int, seen: str) -> None:
     """Changes of dts change what a seed does, so other seeds follow the `likely` one."""
     program = f"""

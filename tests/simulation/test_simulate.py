@@ -3,13 +3,16 @@
 import json
 import subprocess
 import sys
+from itertools import starmap
 
 import pytest
 
 from dts_simulation.plan import ClusterSize
 from dts_simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
 from tests.simulation.conftest import Simulator
+from tests.support.selection import first_in_ci
 
+SEEDS_OF_STAGES = ((1, 1), (2, 2), (3, 7), (5, 2), (1, 2), (2, 1), (3, 8), (5, 3))
 FEW = ClusterSize(tasks=40)
 
 
@@ -34,7 +37,7 @@ def assert_all_tasks_ran_safely(outcome: Outcome) -> None:
 # Stage 3 has no start gate. With seed 8, its leader must stop a command that started while its task was cancelled.
 # Seed 3 of stage 5 has workflows with `forEach`.
 @pytest.mark.long
-@pytest.mark.parametrize(("stage", "seed"), [(1, 1), (1, 2), (2, 1), (2, 2), (3, 7), (3, 8), (5, 2), (5, 3)])
+@pytest.mark.parametrize(("stage", "seed"), first_in_ci(starmap(pytest.param, SEEDS_OF_STAGES), 4))
 def test_no_seed_breaks_an_invariant(simulator: Simulator, stage: int, seed: int) -> None:
     assert_all_tasks_ran_safely(outcome_of(simulator, f"Plan.of({seed}, {stage}, {FEW})"))
 
@@ -154,6 +157,6 @@ with simulation():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seed", "stage"), list(enumerate((5, 3, 4, 4, 4, 3, 4))))
+@pytest.mark.parametrize(("seed", "stage"), first_in_ci(starmap(pytest.param, enumerate((5, 3, 4, 4, 4, 3, 4))), 3))
 def test_a_bus_that_is_down_or_loses_results_repeats_no_task(simulator: Simulator, seed: int, stage: int) -> None:
     assert outcome_of(simulator, f"Plan.with_broken_bus({seed}, {stage})")["violations"] == []

@@ -59,6 +59,14 @@ def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Callable[[int], Mappin
     return checked
 
 
-@pytest.mark.parametrize("number", [str(step) for stage in PROJECT_OF_STAGE for step in lessons(stage)])
+@pytest.mark.parametrize(
+    "number",
+    [
+        # Stage 2 takes longest, and the programs of stage 3 do most of its work again.
+        pytest.param(str(step), marks=[pytest.mark.exhaustive] * (stage == 2))
+        for stage in PROJECT_OF_STAGE
+        for step in lessons(stage)
+    ],
+)
 def test_the_solution_in_java_passes(verdicts: Callable[[int], Mapping[str, Future[Any]]], number: str) -> None:
     assert_verdict(verdicts(lesson(number).stage)[number].result())

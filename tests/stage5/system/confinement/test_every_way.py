@@ -27,6 +27,7 @@ from tests.stage5.system.confinement.conftest import YEARLY, Teams
 from tests.stage5.system.runners.endpoints import LIVE, Endpoint, endpoints
 from tests.stage5.system.runners.test_every_route import MAY, roles
 from tests.stage5.system.runners.world import MARK, Seen, Visitor
+from tests.support.selection import first_in_ci
 
 TASK, THING = {"content": "true"}, f"{MARK}-thing"
 QUERIES = ("", "?failing=1", "?steps=true", "?status=FAILED", "?grep=output", "?agent=lent", "?job=*", "?limit=1")
@@ -167,7 +168,7 @@ def answers(visitor: Visitor, endpoint: Endpoint, path: str) -> Iterator[tuple[s
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("role", ["admin", "runner"])
+@pytest.mark.parametrize("role", first_in_ci(["admin", "runner"]))
 @in_every_world(pytest.mark.exhaustive)
 def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str) -> None:
     teams.token("bob", role, "billing", jobs=("*",) if role == "runner" else ())

@@ -13,18 +13,15 @@ from tests.stage5.automation.jobs.random_runs.release_story import (
     ReleaseStory,
 )
 from tests.stage5.automation.jobs.random_runs.schedule_story import ScheduleStory
+from tests.support.selection import first_in_ci
 from tests.support.store_invariants import assert_consistent
 
 STORIES = (ScheduleStory, ReleaseStory, DeclaredReleaseStory, NeglectedReleaseStory)
 SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 
 
-def exhaustive_after(count: int, seeds: range) -> list[object]:
-    return [*seeds[:count], *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in seeds[count:])]
-
-
 @pytest.mark.long
-@pytest.mark.parametrize("seed", exhaustive_after(12, SEEDS))
+@pytest.mark.parametrize("seed", first_in_ci(SEEDS, 12))
 def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int) -> None:
     cluster = Cluster(redis)
     story = STORIES[seed % len(STORIES)](cluster, Random(seed))
