@@ -108,7 +108,7 @@ def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[
     if not child.parent:
         return
     (step,) = read_tasks(store, [child.parent], *_OF_STEP, strict=False)
-    if step.is_stub or not step.status:
+    if _has_left(step):
         yield from _archived_receivers(store, child.parent, defaults)
         return
     cancelled = step.status == Status.CANCELLED or (step.cancel_requested and step.status != Status.FAILED)
@@ -116,19 +116,30 @@ def outer_receivers(store: TaskStore, child: StoredWorkflow, defaults: Sequence[
         return
     fields = (StoredWorkflow.workflow_id, StoredWorkflow.spec_json, StoredWorkflow.parent)
     (outer,) = read_workflows(store, [step.workflow_id], *fields, strict=False)
-    # A run that was started before DTS_NOTIFY_URL was set reports nothing. Items lack the mark of their step.
-    if read_tasks(store, [step.item_of or child.parent], StoredTask.notifies, strict=False)[0].notifies:
+    # Items lack the mark `notifies` of their step. This read is the last, so it shows if the run has left meanwhile.
+    (marked,) = read_tasks(store, [step.item_of or child.parent], *_OF_STEP, StoredTask.notifies, strict=False)
+    if _has_left(marked):
+        yield from _archived_receivers(store, child.parent, defaults)
+        return
+    # A run that was started before DTS_NOTIFY_URL was set reports nothing.
+    if marked.notifies:
         yield from _receivers(outer, defaults)
     yield from outer_receivers(store, outer, defaults)
 
 
+def _has_left(task: StoredTask) -> bool:
+    return bool(task.is_stub) or not task.status
+
+
 def _archived_receivers(store: TaskStore, step_id: str, defaults: Sequence[Notify]) -> Iterator[Notify]:
     """Like `outer_receivers`, for a step that has left Redis. If it can't be read, both runs send a message."""
-    with suppress(ArchiveUnavailable, CorruptTask):
+    try:
         step = store.get(step_id)
         if step and step.status is Status.FAILED and (outer := store.workflows([step.workflow])[0]):
             yield from _receivers(outer, defaults)
             yield from outer_receivers(store, outer, defaults)
+    except (ArchiveUnavailable, CorruptTask) as error:
+        log.warning("the failure of %s may be reported twice, because it can't be read: %s", step_id, error)
 
 
 def _receivers(outer: StoredWorkflow, defaults: Sequence[Notify]) -> Sequence[Notify]:

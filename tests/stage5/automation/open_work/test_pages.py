@@ -177,6 +177,8 @@ def test_a_bulk_retry_of_runs_by_hand_proposes_one_for_each_day(nights: Nights, 
     assert nights.ready() == sorted([runs[0], runs[2]])
 
 
+# Before 02:00, a manual run for today would be only a trial, which a run of the schedule may repeat.
+@pytest.mark.usefixtures("midday")
 def test_each_way_to_repeat_a_day_asks_first(nights: Nights, browser: Browser) -> None:
     nights.nightly("flow", params=DAY, workflow=workflow({"a": {}}))
     run = nights.fire("flow", MONDAY)

@@ -4,11 +4,13 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from redis import Redis
 
 from common.domain.status import Status
+from stage5_ops.automation.notifications import failures
 from stage5_ops.history.archive.moving.mover import Mover
 from stage5_ops.history.archive.opening import Archive
 from stage5_ops.history.archive.reading.needs import NeedsRestorer
@@ -207,6 +209,26 @@ def test_a_failed_child_run_is_one_message_although_its_outer_run_was_archived_f
     fail(office, f"{child}.install")
     office.settle()
     assert len(messages(office)) == 1
+
+
+def test_a_failed_child_run_is_one_message_although_its_outer_run_is_archived_between_two_reads(
+    office: Archiving, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mover, usual = office.mover, failures.read_tasks
+    office.mover = Mock()
+    run, child = nested(office, OPS, OPS)
+    fail(office, f"{child}.install")
+    office.settle()
+    assert office.store.redis.hexists(f"workflow:{run}", "spec")
+
+    def read_and_archive(*given: Any, **options: Any) -> Any:
+        found = usual(*given, **options)
+        mover.settle()
+        return found
+
+    monkeypatch.setattr(failures, "read_tasks", read_and_archive)
+    assert len(messages(office)) == 1
+    assert not office.store.redis.hexists(f"workflow:{run}", "spec")
 
 
 def test_a_retry_warns_of_an_archived_step_that_keeps_an_earlier_value(office: Nesting) -> None:
