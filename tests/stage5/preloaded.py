@@ -1,4 +1,7 @@
-"""The process that tests/stage5/processes.py forks from. Its crash point is in the file `failpoint` of a fork's cwd."""
+"""The process that tests/stage5/processes.py forks from. Its crash point is in the file `failpoint` of a fork's cwd.
+
+It has done the work of a first use, so a fork hides faults of that. Tests with `AS_INSTALLED` find them.
+"""
 
 import atexit
 import ctypes
@@ -11,6 +14,8 @@ import tempfile
 import traceback
 from contextlib import closing
 from pathlib import Path
+
+from pydantic import BaseModel
 
 import dts_start
 from common.process import failpoints
@@ -43,7 +48,16 @@ def _warm_up() -> None:
             scripts.source(script.stem, scripts.__name__)
 
 
+def _build_models(base: type[BaseModel]) -> None:
+    """Build the deferred models, which each process would build on their first use."""
+    for model in base.__subclasses__():
+        if model.model_config.get("defer_build"):
+            model.model_rebuild(raise_errors=False)
+        _build_models(model)
+
+
 _warm_up()
+_build_models(BaseModel)
 
 
 def _run_code() -> None:

@@ -24,11 +24,15 @@ KILLS = ("migration-done", "migration-recorded") * len(MIGRATIONS)
 """The crash points in the order in which one start after another reaches them."""
 
 
-def kill_at_each_step(start_and_die: Callable[[str], None], folder: Path) -> None:
+def kill_at_each_step(start_and_die: Callable[[], None], folder: Path) -> None:
+    """`folder` is the one in which the process starts, and finds its crash point (tests/stage5/preloaded.py)."""
+    failpoint = folder / "failpoint"
     for number, point in enumerate(KILLS):
         reached = folder / f"killed-{number}"
-        start_and_die(f"{point}:kill:{reached}")
+        failpoint.write_text(f"{point}:kill:{reached}")
+        start_and_die()
         assert reached.exists(), f"start {number} has not reached {point}"
+    failpoint.unlink()
 
 
 @pytest.mark.parametrize("release", ["0.1.0", "0.2.0"], ids=["format 1", "format 2"])
@@ -44,8 +48,8 @@ def test_a_store(release: str, own_redis: OwnRedis, source_of: SourceOf, tmp_pat
         for name in members[:-1]:
             system.stop(name)
 
-        def start_and_die(failpoint: str) -> None:
-            system.start("manager-1", settings={"DTS_FAILPOINT": failpoint}, logs="migrating to format")
+        def start_and_die() -> None:
+            system.start("manager-1", logs="migrating to format")
             system.wait("manager-1")
             server.client().delete("store:migration")
 
@@ -105,8 +109,7 @@ def test_a_data_directory_and_its_backup(
         server.stop()
 
         del server.env["PYTHONPATH"]
-        kill_at_each_step(partial(_start_server_and_die, server), tmp_path)
-        del server.env["DTS_FAILPOINT"]
+        kill_at_each_step(partial(_start_server_and_die, server), server.home)
         with server.start().client() as client:
             assert read(client, has_jobs=has_jobs) == before
             assert client.wait(client.submit("true").task_id, 60).status == "SUCCESS"
@@ -123,8 +126,7 @@ def test_a_data_directory_and_its_backup(
         assert "migrat" not in restored.log
 
 
-def _start_server_and_die(server: ServerProcess, failpoint: str) -> None:
-    server.env["DTS_FAILPOINT"] = failpoint
+def _start_server_and_die(server: ServerProcess) -> None:
     assert "the migration of the store was ended by signal 9" in server.refused()
     # The next start would wait until the lock has expired.
     with server.store() as store:
