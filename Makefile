@@ -3,11 +3,17 @@
 
 UV ?= uv
 PYTHON ?=
+# `make test-changed` tests what differs from this commit, for about this many minutes.
+SINCE ?= HEAD
+MINUTES ?= 5
 ARGS ?=
-# `auto` goes by the cores (tests/support/timed.py). Chosen tests run in one process, which starts sooner.
+# `auto` goes by the cores (tests/runner/timed.py). Chosen tests run in one process, which starts sooner.
 WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,auto)
 # The stage of `make demo` and `make replay`. Without it, they show stage 1 and play all stages.
 N ?=
+# `make test-changed` tests what differs from this commit, for about this many minutes.
+SINCE ?= HEAD
+MINUTES ?= 5
 
 BIN := .venv/bin
 RUN := .venv/.ready-to-run
@@ -17,9 +23,10 @@ DOCS := .venv/.ready-to-document
 
 # Without compiled files each process would compile all tests again.
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS)
+RUNNER = PYTHONDONTWRITEBYTECODE= $(BIN)/python -m tests.runner
 
 .DEFAULT_GOAL := help
-.PHONY: help demo up replay test test-long test-exhaustive test-all check static docs pictures reference fmt setup clean format lint types layers unused linux
+.PHONY: help demo up replay test test-changed test-long test-all record check static docs pictures reference fmt setup clean format lint types layers unused linux
 
 help: ## show this
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -41,20 +48,23 @@ replay: linux $(REPLAY) ## check the claims of all five stages on fakeredis, wit
 
 test: linux $(DEV) ## install what is needed, then run the quick tests (ARGS='tests/tools/cli -k cancel' chooses)
 	@$(PYTEST) --dist loadfile -m 'not long' -o tmp_path_retention_policy=failed $(ARGS); status=$$?; \
-		echo "The other tests: make test-long. To choose among all tests: make test-all ARGS=tests/tools/cli"; \
+		echo "After a change: make test-changed. To choose among all tests: make test-all ARGS=tests/tools/cli"; \
 		echo "Some need root, git, Redis, Java, PostgreSQL or a browser. If one is missing, they are skipped and say how to get it."; \
 		exit $$status
 
+test-changed: linux $(DEV) ## run the tests that reach your uncommitted changes, for about five minutes (SINCE=main adds commits)
+	@$(RUNNER).changed --since '$(SINCE)' --minutes '$(MINUTES)' $(ARGS)
+
 test-long: linux $(DEV) ## run the long tests; those that lack root, a program or a server are skipped
-	$(PYTEST) --dist loadgroup -m 'long and not exhaustive' $(ARGS)
+	$(PYTEST) --dist loadgroup -m long $(ARGS)
 
-test-exhaustive: linux $(DEV) ## run the further seeds and versions that CI has only at night
-	$(PYTEST) --dist loadgroup -m exhaustive $(ARGS)
-
-test-all: linux $(DEV) ## run the quick, the long and the exhaustive tests, in over an hour on two cores (ARGS='tests/tools/cli -k cancel' chooses)
+test-all: linux $(DEV) ## run the quick and the long tests, in one to two hours on two cores (ARGS='tests/tools/cli -k cancel' chooses)
 	$(PYTEST) --dist loadgroup $(ARGS)
 
-check: linux static test ## all that must hold before a commit
+record: linux $(DEV) ## record what new test files cost and which functions they reach (ARGS=tests/tools/cli measures these again)
+	@$(RUNNER).record $(ARGS)
+
+check: linux static test ## the static checks and the quick tests; run it before a pull request
 
 static: format lint types layers unused ## the checks that run no test
 

@@ -40,7 +40,7 @@ jobs:
       - name: Run the checks
         run: |
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          .ci/run "$JOB" "${PART:-}"
+          .ci/run "$JOB" ${SLICE:+"$SLICE"}
 
   quick:
     needs: static
@@ -54,16 +54,24 @@ jobs:
   long:
     needs: static
     runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container: *debian
+    env:
+      JOB: long
+    steps: *steps
+
+  slice:
+    needs: static
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        # By the times in tests/recorded_times.txt.
-        part: [1/3, 2/3, 3/3]
+        slice: [1, 2, 3, 4, 5, 6]
     container: *debian
     env:
-      PART: ${{ matrix.part }}
-      JOB: ${{ github.event_name == 'schedule' && 'exhaustive' || 'long' }}
+      JOB: slice
+      SLICE: ${{ matrix.slice }}
     steps: *steps
 
   newest:

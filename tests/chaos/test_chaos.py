@@ -75,10 +75,6 @@ def test_a_stage_5_on_real_servers_loses_nothing_and_violates_no_invariant(
 
 @pytest.mark.needs("root", "bwrap")
 @pytest.mark.timed(alone=True)
-@pytest.mark.exhaustive(
-    instead="tests/stage5/agents/unreachable/agent/test_wait_tasks.py"
-    "::test_a_task_outlasts_three_leases_without_its_server_and_ends_once"
-)
 def test_a_wait_task_outlasts_a_joined_agents_outage_and_does_not_overlap_after_a_revocation(tmp_path: Path) -> None:
     # Joined agents get twice this lease. That outlasts a stall of the machine, which would be an unrecorded fault.
     faults = ["--only", "joined away", "--only", "joined revoked", "--faults", "2", "--every", "0", "--lease", "6"]

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from tests.support.doc_pages import ROOT
-from tests.support.selection import first_in_ci
 
 pytestmark = pytest.mark.long
 
@@ -25,7 +24,7 @@ MISSING_WORK = {
 """What the tests say to a student who has not begun. Any other failure is a fault of the assignment."""
 
 
-@pytest.mark.parametrize("name", first_in_ci(ASSIGNMENTS))
+@pytest.mark.parametrize("name", ASSIGNMENTS)
 def test_an_unsolved_assignment_gets_no_point_and_fails_only_for_its_missing_work(name: str) -> None:
     file = f"examples/homework/test_{name}.py"
     command = [sys.executable, "-m", "pytest", file, "--maxfail=100", "--tb=line", "-pno:cacheprovider"]

@@ -41,17 +41,7 @@ def test_a_stage_starts_despite_modules_with_the_same_names(stage: Path) -> None
     assert (done.stdout, done.returncode) == ("from here\n", 0), done.stderr
 
 
-@pytest.mark.parametrize(
-    "package",
-    [
-        "stage1_mvp",
-        "stage5_ops",
-        *(
-            pytest.param(package, marks=pytest.mark.exhaustive)
-            for package in ("stage2_zk", "stage3_kafka", "stage4_api")
-        ),
-    ],
-)
+@pytest.mark.parametrize("package", ["stage1_mvp", "stage2_zk", "stage3_kafka", "stage4_api", "stage5_ops"])
 def test_a_process_starts_despite_modules_with_the_same_names(folder: Path, package: str) -> None:
     done = run(folder, sys.executable, "-m", package, "--help")
     assert (done.returncode, done.stderr) == (0, "")

@@ -124,7 +124,7 @@ def test_the_readmes_get_their_tiny_code_links_to_its_lines_and_their_demo(tmp_p
             "[providers](../common/rpc/providers.py.md#line-providers-7)",
         ),
         ("[a folder](../common/rpc/)", "a folder"),
-        ("[for contributors](../tests/README.md#ci)", "for contributors"),
+        ("[for contributors](../tests/README.md#write-a-test)", "for contributors"),
         ("[missing](../common/rpc/missing.py)", "[missing](../common/rpc/missing.py)"),
     ],
 )

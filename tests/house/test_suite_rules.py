@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
+from tests.runner.times import read_record
 from tests.support.doc_pages import ROOT
-from tests.support.recorded_times import read_record
 
 QUICK_SECONDS_PER_CASE = 0.05
 """Far below the second of a long test, so that a record from a faster machine does not fail the check."""
@@ -32,10 +32,12 @@ def known_importers() -> set[str]:
 
 def test_no_quick_file_of_the_client_or_the_tools_is_marked_long() -> None:
     marked = files_with(MARKS_FILE_AS_LONG, "tests/client") | files_with(MARKS_FILE_AS_LONG, "tests/tools")
-    quick = {name for name, times in read_record().items() if times.wall < QUICK_SECONDS_PER_CASE * times.cases}
+    entries = read_record().entries
+    slower = {entry.file for entry in entries if entry.wall >= QUICK_SECONDS_PER_CASE * entry.tests}
+    quick = read_record().files - slower
     wrong = sorted(marked & quick)
     assert not wrong, (
-        f"By tests/recorded_times.txt, these files are quick: {', '.join(wrong)}. Remove `long` from their "
+        f"By tests/runner/times.txt, these files are quick: {', '.join(wrong)}. Remove `long` from their "
         "`pytestmark`, and put it only on tests that take more than a second. If a test needs a program, use `needs`"
     )
 

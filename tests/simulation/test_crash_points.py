@@ -3,12 +3,11 @@
 import pytest
 
 from tests.simulation.crash_points import broken
-from tests.support.selection import first_in_ci
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stages", [[1, 4], pytest.param([2, 3], marks=pytest.mark.exhaustive)], ids=str)
-@pytest.mark.parametrize("seed", first_in_ci([1, 2]), ids=["plain", "tuned"])
+@pytest.mark.parametrize("stages", [[1, 4], [2, 3]], ids=str)
+@pytest.mark.parametrize("seed", [1, 2], ids=["plain", "tuned"])
 def test_failures_at_all_crash_points_break_no_invariant(stages: list[int], seed: int) -> None:
     """`python -m tests.simulation.crash_points 5` tries stage 5, whose runs are several times as long."""
     assert broken(stages, [seed]) == []

@@ -1,7 +1,5 @@
 """Without a guard, the simulation finds a violation, and `dts simulate --without` explains it."""
 
-from itertools import starmap
-
 import pytest
 from click.testing import CliRunner
 
@@ -12,7 +10,6 @@ from dts_simulation.plan import MEMBERS, MESSAGES, OUTAGES
 from dts_tools.cli.errors import CommandError
 from dts_tools.demo.engine.texts import LANGUAGES, load
 from tests.simulation.conftest import Simulator
-from tests.support.selection import first_in_ci
 
 FIRST_SEEDS = [("boot", 7), ("spool", 1), ("requeue", 7), ("cancel", 4), ("limit", 5), ("wait", 2)]
 LIKELY_SEEDS = [
@@ -54,9 +51,9 @@ def test_options_that_would_have_no_effect_are_refused(options: str) -> None:
     ("name", "first", "without", "with_guard"),
     [
         ("lease", 1, "! the command of A#2 starts", "the command of A#1 is killed"),
-        pytest.param("epoch", 1, "! assign", "is refused: FENCED", marks=pytest.mark.exhaustive),
+        ("epoch", 1, "! assign", "is refused: FENCED"),
         # Seed 18 is the next with a violation, so the search still has to skip one.
-        pytest.param("attempt", 17, "! report A#1", "is refused: STALE_ATTEMPT", marks=pytest.mark.exhaustive),
+        ("attempt", 17, "! report A#1", "is refused: STALE_ATTEMPT"),
     ],
 )
 def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without: str, with_guard: str) -> None:
@@ -69,7 +66,7 @@ def test_the_diagrams_show_what_a_guard_prevents(name: str, first: int, without:
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("name", "first"), first_in_ci(starmap(pytest.param, FIRST_SEEDS), 2))
+@pytest.mark.parametrize(("name", "first"), FIRST_SEEDS)
 def test_random_tasks_and_faults_find_a_missing_guard_too(simulator: Simulator, name: str, first: int) -> None:
     program = f"""
 from dts_simulation.plan import ClusterSize, Plan
@@ -86,7 +83,7 @@ for seed in range({first}, 1001):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize(("name", "likely", "seen"), first_in_ci(starmap(pytest.param, LIKELY_SEEDS), 3))
+@pytest.mark.parametrize(("name", "likely", "seen"), LIKELY_SEEDS)
 def test_the_faults_of_a_guard_find_that_it_is_missing(simulator: Simulator, name: str, likely: int, seen: str) -> None:
     """Changes of dts change what a seed does, so other seeds follow the `likely` one."""
     program = f"""

@@ -3,14 +3,12 @@
 import json
 import subprocess
 import sys
-from itertools import starmap
 
 import pytest
 
 from dts_simulation.plan import ClusterSize
 from dts_simulation.worker_pool import Outcome, SimulationRequest, environment, run_seeds
 from tests.simulation.conftest import Simulator
-from tests.support.selection import first_in_ci
 
 SEEDS_OF_STAGES = ((1, 1), (2, 2), (3, 7), (5, 2), (1, 2), (2, 1), (3, 8), (5, 3))
 FEW = ClusterSize(tasks=40)
@@ -37,7 +35,7 @@ def assert_all_tasks_ran_safely(outcome: Outcome) -> None:
 # Stage 3 has no start gate. With seed 8, its leader must stop a command that started while its task was cancelled.
 # Seed 3 of stage 5 has workflows with `forEach`.
 @pytest.mark.long
-@pytest.mark.parametrize(("stage", "seed"), first_in_ci(starmap(pytest.param, SEEDS_OF_STAGES), 4))
+@pytest.mark.parametrize(("stage", "seed"), SEEDS_OF_STAGES)
 def test_no_seed_breaks_an_invariant(simulator: Simulator, stage: int, seed: int) -> None:
     assert_all_tasks_ran_safely(outcome_of(simulator, f"Plan.of({seed}, {stage}, {FEW})"))
 
@@ -82,7 +80,7 @@ def test_a_schedule_has_an_outcome_for_each_night_of_years() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stage", [2, pytest.param(5, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("stage", [2, 5])
 def test_a_schedule_goes_on_after_a_wrong_clock_is_corrected(stage: int) -> None:
     found = run_seeds(SimulationRequest(seeds=2, stage=stage, processes=1, clocks=True))
     assert [one["violations"] for one in found] == [[], []]
@@ -157,6 +155,6 @@ with simulation():
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("seed", "stage"), first_in_ci(starmap(pytest.param, enumerate((5, 3, 4, 4, 4, 3, 4))), 3))
+@pytest.mark.parametrize(("seed", "stage"), list(enumerate((5, 3, 4, 4, 4, 3, 4))))
 def test_a_bus_that_is_down_or_loses_results_repeats_no_task(simulator: Simulator, seed: int, stage: int) -> None:
     assert outcome_of(simulator, f"Plan.with_broken_bus({seed}, {stage})")["violations"] == []

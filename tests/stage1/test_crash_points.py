@@ -7,7 +7,6 @@ import pytest
 from tests.stage1.conftest import StartAgent
 from tests.stage1.crashing import POINTS, survives
 from tests.support.queue_client import QueueClient
-from tests.support.selection import first_in_ci
 from tests.support.servers import RedisProcess
 
 LONG, TIMED = pytest.mark.long, pytest.mark.timed
@@ -30,7 +29,7 @@ def test_a_crash_loses_no_task_and_causes_no_overlap(
 
 
 @LONG
-@pytest.mark.parametrize(("action", "point"), first_in_ci(FAILURES, 3))
+@pytest.mark.parametrize(("action", "point"), FAILURES)
 def test_a_crash_of_a_tuned_agent_loses_no_task_and_causes_no_overlap(
     point: str, action: str, server: RedisProcess, real_client: QueueClient, agents: StartAgent, tmp_path: Path
 ) -> None:

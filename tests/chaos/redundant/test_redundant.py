@@ -21,7 +21,6 @@ from tests.chaos.redundant.promises import Outage, long_pauses, long_refusals, n
 from tests.chaos.redundant.submitters import Refusal
 from tests.chaos.redundant.work import Probe
 from tests.support.networks import inside, new_network
-from tests.support.selection import first_in_ci
 
 pytestmark = pytest.mark.long
 
@@ -29,7 +28,6 @@ SILENCES = ("zookeeper frozen", "kafka cut off", "manager frozen", "sentinel cut
 """A failover of Redis is not among them: together with a stall of the machine, it would outlast the agents' leases."""
 BROKEN_LINKS = ("leader loses every redis", "manager loses one kafka")
 WRONG_ANSWERS = ("manager is refused by every redis", "leader is led to a replica")
-ONE_OF_EACH = (SILENCES[0], BROKEN_LINKS[1], WRONG_ANSWERS[1])
 BROKER_OUTAGE = Outage(FaultKind("kafka", "kill"), "kafka-1", begun=100, recovered=150)
 AGENT_OUTAGE = Outage(FaultKind("agent", "freeze"), "agent-1", begun=200, recovered=250)
 LINK_OUTAGE = Outage(FaultKind("agent", "loses every kafka"), "agent-1", begun=400, recovered=450, keeps_lease=True)
@@ -39,7 +37,7 @@ OUTAGES = (BROKER_OUTAGE, AGENT_OUTAGE, LINK_OUTAGE)
 @pytest.mark.needs("root", "ip", "iptables", "redis-server", "redis-cli")
 @pytest.mark.timed(alone=True)
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("faults", first_in_ci([ONE_OF_EACH, SILENCES + BROKEN_LINKS + WRONG_ANSWERS]), ids=len)
+@pytest.mark.parametrize("faults", [SILENCES, BROKEN_LINKS + WRONG_ANSWERS], ids=["silences", "links"])
 def test_work_goes_on_at_default_times_while_one_process_or_link_fails(tmp_path: Path, faults: Sequence[str]) -> None:
     words = ["--redundant", "--agents", "2", "--seed", "1", "--keep", str(tmp_path)]
     shown = CliRunner().invoke(chaos, [*words, *(f"--only={fault}" for fault in faults)], catch_exceptions=False)

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.long
 
 @pytest.mark.parametrize(
     "checker",
-    [pytest.param(["mypy", "--strict"], marks=pytest.mark.exhaustive), ["pyright", "--pythonpath", sys.executable]],
+    [["mypy", "--strict"], ["pyright", "--pythonpath", sys.executable]],
     ids=lambda words: words[0],
 )
 def test_exactly_the_wrong_lines_are_refused(checker: list[str], tmp_path: Path) -> None:
@@ -29,7 +29,8 @@ def test_exactly_the_wrong_lines_are_refused(checker: list[str], tmp_path: Path)
     for name in ("app.py", "test_app.py"):
         (tmp_path / name).write_text("".join(code for file, code in BLOCK.findall(FLASK) if file == name))
     program = Path(shutil.copy(Path(__file__).with_name("typed_program.py"), tmp_path))
-    (tmp_path / "pyrightconfig.json").write_text(json.dumps({"typeCheckingMode": "strict"}))
+    settings = {"typeCheckingMode": "strict", "enableTypeIgnoreComments": False}
+    (tmp_path / "pyrightconfig.json").write_text(json.dumps(settings))
     # Without the second variable, pyright asks PyPI for a newer version.
     env = {**os.environ, "PYTHONPATH": str(ROOT), "PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}
     command = [sys.executable, "-m", *checker, "."]

@@ -69,7 +69,8 @@ async def good(dts: Client) -> Task:
     assert_type(size.map(fetch.map(["a"])), Step[list[int]])
     assert_type(load.submit("a").get(), Any)
     assert_type(store.step(load.step("a")).submit().get(), dict[str, Any])
-    assert_type(refresh.submit({}).get(), int)
+    # If an argument's type contains Any, mypy 2.5 doesn't choose between overloads that differ in `self`. pyright does.
+    assert_type(refresh.submit({}).get(), int)  # type: ignore[assert-type]
     assert_type(urls.step(param("day")), Step[list[str]])
     assert_type(add_up.step([size.step("a"), refresh.step({})]), Step[int])
     assert_type(add_up.step([size.step("a"), 5, total.value_or(0)]), Step[int])

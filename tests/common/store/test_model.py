@@ -522,7 +522,7 @@ def absent(task_id: str) -> Task:
 
 @pytest.mark.long
 @pytest.mark.timeout(0 if ROUNDS else 300)
-@pytest.mark.parametrize("examples", [30, pytest.param(EXAMPLES, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("examples", [30, EXAMPLES])
 def test_the_scripts_behave_like_the_model(redis: Redis, examples: int) -> None:
     class AskersOfThis(Callers):
         reached: ClassVar[set[tuple[str, Answer]]] = set()

@@ -26,7 +26,7 @@ EXCLUDED = "log/stream"
 """Streams of waiting tasks do not end. They have their own tests."""
 
 
-@pytest.mark.parametrize(("examples", "cases"), [(2, 175), pytest.param(4, 350, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize(("examples", "cases"), [(2, 175), (4, 350)])
 def test_many_requests_are_answered_as_documented(
     redis_of: Callable[[str], RedisServer], make_api: MakeApi, tmp_path: Path, examples: int, cases: int
 ) -> None:

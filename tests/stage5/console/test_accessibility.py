@@ -171,7 +171,7 @@ def busy(backend: ConsoleBackend, tmp_path: Path) -> ConsoleBackend:
 
 
 @pytest.mark.usefixtures("busy", "still_pages")
-@pytest.mark.parametrize("language", ["en", pytest.param("zh-CN", marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("language", ["en", "zh-CN"])
 def test_the_pages_have_no_barriers(chrome: Chrome, make_api: MakeApi, language: str) -> None:
     page, found = Page(chrome, make_api()), list[str]()
     # Colours, and the order and the marks of actions, are the same in Chinese.

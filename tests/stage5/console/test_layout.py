@@ -50,9 +50,7 @@ def fill(backend: ConsoleBackend) -> list[str]:
 
 
 @pytest.mark.usefixtures("still_pages")
-@pytest.mark.parametrize(
-    ("width", "language"), [(1400, "en"), (390, "en"), pytest.param(390, "zh-CN", marks=pytest.mark.exhaustive)]
-)
+@pytest.mark.parametrize(("width", "language"), [(1400, "en"), (390, "en"), (390, "zh-CN")])
 def test_all_pages_can_be_read(
     chrome: Chrome, make_api: MakeApi, backend: ConsoleBackend, width: int, language: str
 ) -> None:

@@ -113,9 +113,6 @@ def doctor_finds_all_nodes_and_replicas(there: Site) -> bool:
     return "all 3 in DTS_ZOOKEEPER serve" in report and "Kafka has 3 brokers, and no topic" in report
 
 
-@pytest.mark.exhaustive(
-    instead="tests/stage5/hosting/server/test_brokers.py::test_the_servers_go_back_to_redis_together"
-)
 def test_a_cluster_with_kafka_loses_a_machine_and_switches_back(there: Site) -> None:
     with switched_to_kafka(there):
         assert_history_is_whole(there)

@@ -245,7 +245,6 @@ def lose_disk_of_server_1(company: Company) -> None:
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.exhaustive(instead="tests/stage5/deploy/test_losses.py::test_after_ten_commands_any_one_machine_may_fail")
 def test_a_cluster_survives_an_interrupted_setup_and_the_loss_of_two_primaries(there: Site) -> None:
     # On a slow machine, the only server is away for more than a minute during this setup.
     company = Company(there, catch_up=True)

@@ -78,8 +78,8 @@ def doctor(there: RedisDeployment, check: str) -> list[str]:
     [
         ("real", "alone", "kept"),
         ("real", "with Sentinels", "lost"),
-        pytest.param("embedded", "alone", "lost", marks=pytest.mark.exhaustive),
-        pytest.param("embedded", "with Sentinels", "kept", marks=pytest.mark.exhaustive),
+        ("embedded", "alone", "lost"),
+        ("embedded", "with Sentinels", "kept"),
     ],
 )
 def test_a_backup_is_restored_and_survives_a_restart(durable: RedisDeployment, disks: str) -> None:

@@ -9,7 +9,6 @@ import pytest
 
 from dts_tools.lab.processes import KILL, end, marked
 from tests.conftest import OwnRedis
-from tests.support.selection import first_in_ci
 
 pytestmark = pytest.mark.long
 
@@ -64,7 +63,7 @@ def harness(tmp_path: Path, own_redis: OwnRedis) -> Iterator[dict[str, str]]:
     end(marked("PEER_LOG", str(tmp_path / "log")), KILL)
 
 
-@pytest.mark.parametrize("variant", first_in_ci(["a1s3qf", "a1s3qr", "t3a1s3q"]))
+@pytest.mark.parametrize("variant", ["a1s3qf", "a1s3qr", "t3a1s3q"])
 def test_every_kind_of_task_runs_is_recorded_and_returns_its_value(
     variant: str, harness: dict[str, str], tmp_path: Path
 ) -> None:

@@ -1,6 +1,6 @@
 """Programs of a student, on servers that the tests of a module share."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
@@ -9,7 +9,7 @@ from dts_tools.course.servers import Servers, private_servers
 from dts_tools.lab.errors import MissingServer
 from tests.support.needs import skip_or_fail
 from tests.tools.course import forked
-from tests.tools.course.parallel import Job, run_in_parallel
+from tests.tools.course.parallel import Job, chosen_parameters, run_in_parallel
 
 Done = Callable[[Job], Any]
 """Returns the result of a job."""
@@ -33,7 +33,7 @@ def done(request: pytest.FixtureRequest) -> Done:
     with pytest.MonkeyPatch.context() as patch:
         # The tests of `dts learn` itself, and benchmarks/course_verdicts.py, start programs by their command lines.
         patch.setattr("dts_tools.course.programs.spawn", forked.spawn)
-        found = run_in_parallel(_jobs(request.session.items, request.node))
+        found = run_in_parallel(chosen_parameters(request, "job"))
 
     def result(job: Job) -> Any:
         try:
@@ -42,8 +42,3 @@ def done(request: pytest.FixtureRequest) -> Done:
             skip_or_fail(error)
 
     return result
-
-
-def _jobs(items: Sequence[pytest.Item], module: pytest.Module) -> list[Job]:
-    parameters = [item.callspec.params for item in items if item.path == module.path and hasattr(item, "callspec")]
-    return [one["job"] for one in parameters if "job" in one]

@@ -8,7 +8,7 @@ from io import StringIO
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from tempfile import TemporaryDirectory
-from typing import Protocol
+from typing import Any, Protocol
 
 import pytest
 from _pytest.mark import ParameterSet
@@ -129,9 +129,9 @@ Mistake = tuple[str, str, int, str, str, str]
 claim that it fails."""
 
 
-def played(jobs: Iterable[Job], *marks: pytest.MarkDecorator) -> list[ParameterSet]:
+def played(jobs: Iterable[Job]) -> list[ParameterSet]:
     """Return the parameter `job` for tests."""
-    return [pytest.param(job, id=job.number, marks=(*PLAYED, *marks)) for job in jobs]
+    return [pytest.param(job, id=job.number, marks=PLAYED) for job in jobs]
 
 
 def solved(stage: int) -> list[ParameterSet]:
@@ -140,24 +140,22 @@ def solved(stage: int) -> list[ParameterSet]:
 
 
 def shown(stage: int) -> list[ParameterSet]:
-    """Return the demonstrations of a stage. CI has the first one."""
-    first, *others = [Demonstration(str(one)) for one in lessons(stage)]
-    return played([first]) + played(others, pytest.mark.exhaustive)
+    """Return the demonstrations of a stage."""
+    return played(Demonstration(str(one)) for one in lessons(stage))
 
 
 def wrong(mistakes: Sequence[Mistake]) -> list[ParameterSet]:
-    """Return the parameters `job` and `claim` for tests of wrong programs.
+    """Return the parameters `job` and `claim` for tests of wrong programs."""
+    return [
+        pytest.param(Check(step, solution, old, new), claim, id=name, marks=PLAYED)
+        for name, step, solution, old, new, claim in mistakes
+    ]
 
-    CI has the first one of each step of stage 1, and the first one of each later stage, whose servers cost more.
-    """
-    parameters = []
-    seen = set()
-    for name, step, solution, old, new, claim in mistakes:
-        group = step if step.startswith("1.") else "later stage"
-        marks = (*PLAYED, pytest.mark.exhaustive) if group in seen else PLAYED
-        seen.add(group)
-        parameters.append(pytest.param(Check(step, solution, old, new), claim, id=name, marks=marks))
-    return parameters
+
+def chosen_parameters(request: pytest.FixtureRequest, name: str) -> list[Any]:
+    """Return the values of a parameter in those tests of a fixture's module that this run has chosen."""
+    tests = [item for item in request.session.items if item.path == request.node.path and hasattr(item, "callspec")]
+    return [test.callspec.params[name] for test in tests if name in test.callspec.params]
 
 
 def assert_verdict(verdict: StepResult, claim: str | None = None) -> None:

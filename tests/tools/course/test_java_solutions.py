@@ -1,6 +1,6 @@
 """Our solutions in Java pass all steps of stages 1 to 4."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
 from functools import cache
@@ -15,7 +15,7 @@ from dts_tools.course.folder import StudentFolder
 from dts_tools.course.grading import StepResult, check
 from dts_tools.course.servers import Servers
 from tests.support.needs import require
-from tests.tools.course.parallel import PLAYED, assert_verdict, run_in_parallel
+from tests.tools.course.parallel import PLAYED, assert_verdict, chosen_parameters, run_in_parallel
 
 pytestmark = [*PLAYED, pytest.mark.needs("java", "javac", "mvn")]
 
@@ -40,8 +40,8 @@ class JavaCheck:
 
 
 @pytest.fixture(scope="module")
-def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Callable[[int], Mapping[str, Future[Any]]]:
-    """Gives the results of a stage's steps. All of them are checked during the first test of that stage."""
+def verdicts(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, Future[Any]]:
+    """The results of the steps that the chosen tests name. All of them are checked before the first test."""
     require("java", "javac", "mvn")
 
     @cache
@@ -51,22 +51,14 @@ def verdicts(tmp_path_factory: pytest.TempPathFactory) -> Callable[[int], Mappin
         java_build.build(project / java.JAR)
         return project
 
-    @cache
-    def checked(stage: int) -> Mapping[str, Future[Any]]:
-        results = run_in_parallel([JavaCheck(str(step), built(PROJECT_OF_STAGE[stage])) for step in lessons(stage)])
-        return {job.number: result for job, result in results.items()}
+    numbers = chosen_parameters(request, "number")
+    found = {}
+    for stage, project in PROJECT_OF_STAGE.items():
+        if checks := [JavaCheck(number, built(project)) for number in numbers if lesson(number).stage == stage]:
+            found |= {check.number: result for check, result in run_in_parallel(checks).items()}
+    return found
 
-    return checked
 
-
-@pytest.mark.parametrize(
-    "number",
-    [
-        # Stage 2 takes longest, and the programs of stage 3 do most of its work again.
-        pytest.param(str(step), marks=[pytest.mark.exhaustive] * (stage == 2))
-        for stage in PROJECT_OF_STAGE
-        for step in lessons(stage)
-    ],
-)
-def test_the_solution_in_java_passes(verdicts: Callable[[int], Mapping[str, Future[Any]]], number: str) -> None:
-    assert_verdict(verdicts(lesson(number).stage)[number].result())
+@pytest.mark.parametrize("number", [str(step) for stage in PROJECT_OF_STAGE for step in lessons(stage)])
+def test_the_solution_in_java_passes(verdicts: Mapping[str, Future[Any]], number: str) -> None:
+    assert_verdict(verdicts[number].result())

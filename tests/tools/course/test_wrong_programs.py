@@ -1,4 +1,4 @@
-"""Most wrong programs run only at night or in a benchmark. This notices at once if a changed solution breaks one."""
+"""Most wrong programs run only in their slice, or in a benchmark. This notices at once if a solution breaks one."""
 
 import pytest
 

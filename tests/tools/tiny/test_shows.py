@@ -24,7 +24,6 @@ from dts_tools.tiny.versions import VERSIONS
 from tests.support.doc_pages import ROOT
 from tests.support.macos import DTS, run_on_macos
 from tests.support.needs import skip_or_fail
-from tests.support.selection import first_in_ci
 from tests.support.web import http_request
 
 pytestmark = pytest.mark.long
@@ -85,7 +84,7 @@ def test_the_fault_of_a_later_stage_happens(stage: int, name: str, servers: Serv
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize("stage", first_in_ci(VERSIONS))
+@pytest.mark.parametrize("stage", VERSIONS)
 def test_a_bad_command_harms_only_its_own_task(stage: int, server_address: Callable[[str], str]) -> None:
     if stage in LATER:
         server_address("zookeeper")

@@ -20,9 +20,6 @@ def _undoes_canary(shape: Shape) -> bool:
 
 @pytest.mark.needs("git history")
 @pytest.mark.timeout(600)
-@pytest.mark.exhaustive(
-    instead="tests/upgrade/compare/test_compare.py::test_it_finds_the_habits_that_a_release_has_disturbed"
-)
 def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> None:
     cases = dict(all_cases(60))
     shapes = (Shape.generate(Random(seed)) for seed in range(60))
@@ -43,9 +40,6 @@ def test_it_finds_the_results_that_a_release_has_made_wrong(tmp_path: Path) -> N
 
 @pytest.mark.needs("git history")
 @pytest.mark.timeout(300)
-@pytest.mark.exhaustive(
-    instead="tests/upgrade/compare/test_compare.py::test_it_finds_the_habits_that_a_release_has_disturbed"
-)
 def test_it_shows_wrong_rollbacks_and_a_delayed_alarm_apart_from_wanted_changes(tmp_path: Path) -> None:
     cases = dict(all_cases(0))
     rollbacks = {

@@ -18,11 +18,8 @@ RELEASE = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.timeout(1800)
-@pytest.mark.exhaustive(
-    instead="tests/stage5/access/login/test_node_provider.py"
-    "::test_a_person_is_the_same_in_the_console_and_in_a_terminal"
-)
 def test_a_team_releases_with_keycloak_and_tokens_outlive_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tests.stage5.console.page.PATIENCE", PATIENCE)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))

@@ -82,12 +82,6 @@ replay          task  admin      refused  no-job    old    refused    no-job    
 HEAD, *ROWS = (line.split() for line in TABLE.strip().splitlines())
 QUICK = {"submit-task", "workflow-job", "run-job", "schedule_run-job", "retry-job", "copy_steps-job", "push-task"}
 """The other rows are long tests."""
-EXHAUSTIVE = {
-    # The same way has a row for a job.
-    *("backfill-task", "copy_workflow-task", "retry_archived-task", "retry_ids-task", "retry_workflow-task"),
-    # `retry_nested` does the same with one more level.
-    "retry_child-job",
-}
 
 
 @pytest.fixture
@@ -106,8 +100,6 @@ def receiver() -> Iterator[WebhookReceiver]:
 
 def case_of(row: list[str]) -> object:
     name = "-".join(row[:2])
-    if name in EXHAUSTIVE:
-        return pytest.param(row, id=name, marks=[pytest.mark.long, pytest.mark.exhaustive])
     return pytest.param(row, id=name, marks=() if name in QUICK else pytest.mark.long)
 
 

@@ -84,7 +84,7 @@ def home() -> Iterator[Path]:
         yield Path(folder)
 
 
-@pytest.fixture(params=["own CA", pytest.param("nginx", marks=pytest.mark.exhaustive)])
+@pytest.fixture(params=["own CA", "nginx"])
 def company(request: pytest.FixtureRequest, home: Path) -> Iterator[Company]:
     port = 443 if request.param == "nginx" else 8443
     with ExitStack() as stack:

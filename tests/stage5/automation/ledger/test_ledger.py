@@ -17,17 +17,16 @@ from tests.stage5.automation.ledger.pipeline import Pipeline
 from tests.stage5.automation.ledger.releases import OldRelease, new_system, old_release
 from tests.stage5.automation.ledger.story import Story
 from tests.stage5.automation.ledger.upgrade import UpgradeStory
-from tests.support.selection import first_in_ci
 from tests.support.servers import USUAL, SharedDatabase
 
 pytestmark = pytest.mark.long
 
 
-def seeds(variable: str, count: int, *rare: int) -> list[object]:
-    """By default, return the `rare` seeds that have found a fault, and the first ones, of which CI has half."""
+def seeds(variable: str, count: int, *rare: int) -> list[int]:
+    """By default, return the `rare` seeds that have found a fault, and the first ones."""
     if chosen := os.environ.get(variable):
         return list(range(*map(int, chosen.split(":"))))
-    return [*first_in_ci(range(count), count // 2), *rare]
+    return [*range(count), *rare]
 
 
 @pytest.fixture(scope="module")

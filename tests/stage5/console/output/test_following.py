@@ -11,9 +11,7 @@ from tests.stage5.console.output.conftest import OutputPage, Printer, numbered
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize(
-    ("encoding", "lines"), [("", 1000), ("gbk", 5000), pytest.param("utf-16-le", 5000, marks=pytest.mark.exhaustive)]
-)
+@pytest.mark.parametrize(("encoding", "lines"), [("", 1000), ("gbk", 5000), ("utf-16-le", 5000)])
 def test_a_link_into_the_live_tail_stays_right_after_the_end(
     page: OutputPage, backend: ConsoleBackend, encoding: str, lines: int
 ) -> None:

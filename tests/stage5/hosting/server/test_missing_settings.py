@@ -141,9 +141,7 @@ def test_messages_wait_for_a_lost_url_and_the_last_one_is_true(tmp_path: Path) -
         until(lambda: any(body["type"] == "task.failed" for body in receiver.said), within=180)
 
 
-@pytest.mark.parametrize(
-    "archive_settings", ["sqlite", pytest.param("postgres", marks=pytest.mark.exhaustive)], indirect=True
-)
+@pytest.mark.parametrize("archive_settings", ["sqlite", "postgres"], indirect=True)
 def test_another_place_for_files_is_refused_until_they_have_moved(
     own_redis: OwnRedis, tmp_path: Path, archive_settings: Mapping[str, str]
 ) -> None:

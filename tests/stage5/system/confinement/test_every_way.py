@@ -27,15 +27,14 @@ from tests.stage5.system.confinement.conftest import YEARLY, Teams
 from tests.stage5.system.runners.endpoints import LIVE, Endpoint, endpoints
 from tests.stage5.system.runners.test_every_route import MAY, roles
 from tests.stage5.system.runners.world import MARK, Seen, Visitor
-from tests.support.selection import first_in_ci
 
 TASK, THING = {"content": "true"}, f"{MARK}-thing"
 QUERIES = ("", "?failing=1", "?steps=true", "?status=FAILED", "?grep=output", "?agent=lent", "?job=*", "?limit=1")
 
 
-def in_every_world(*marks: pytest.MarkDecorator) -> pytest.MarkDecorator:
-    """Repeat a test with archived runs, and with `default` as the other team. These repeats get the marks."""
-    repeats = [pytest.param(*world, marks=[pytest.mark.long, *marks]) for world in ((MARK, True), ("default", False))]
+def in_every_world() -> pytest.MarkDecorator:
+    """Repeat a test with archived runs, and with `default` as the other team. These repeats are long."""
+    repeats = [pytest.param(*world, marks=pytest.mark.long) for world in ((MARK, True), ("default", False))]
     return pytest.mark.parametrize(("theirs", "archived"), [(MARK, False), *repeats])
 
 
@@ -168,8 +167,8 @@ def answers(visitor: Visitor, endpoint: Endpoint, path: str) -> Iterator[tuple[s
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("role", first_in_ci(["admin", "runner"]))
-@in_every_world(pytest.mark.exhaustive)
+@pytest.mark.parametrize("role", ["admin", "runner"])
+@in_every_world()
 def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str) -> None:
     teams.token("bob", role, "billing", jobs=("*",) if role == "runner" else ())
     bob, root, before, wrong = teams.visitor("bob"), teams.visitor("root"), teams.of_theirs(), []
@@ -196,7 +195,7 @@ def test_no_route_page_or_stream_shows_anything_foreign(teams: Teams, role: str)
     assert "billing-steps" in bob.page("/runs").text
 
 
-@in_every_world(pytest.mark.exhaustive)
+@in_every_world()
 def test_a_foreign_thing_looks_like_a_missing_one(teams: Teams) -> None:
     ann = teams.visitor("ann")
 
@@ -211,7 +210,7 @@ def test_a_foreign_thing_looks_like_a_missing_one(teams: Teams) -> None:
 
 
 @pytest.mark.long
-@in_every_world(pytest.mark.exhaustive)
+@in_every_world()
 def test_a_team_reads_its_own_things_and_finds_no_dead_link(teams: Teams) -> None:
     ann, seen, links = teams.visitor("ann"), dict[str, int](), ["/"]
     for link in links:

@@ -11,7 +11,6 @@ from dts_tools.cli.root import root
 from dts_tools.output.exit_codes import ExitCode
 from stage5_ops.access.tokens.operations import issue
 from tests.stage5.system.projects.conftest import Server, apply
-from tests.support.selection import first_in_ci
 
 pytestmark = pytest.mark.long
 
@@ -54,7 +53,7 @@ def work(request: pytest.FixtureRequest, server: Server) -> str:
     return request.param
 
 
-@pytest.mark.parametrize("caller", first_in_ci(CALLERS))
+@pytest.mark.parametrize("caller", CALLERS)
 def test_each_command_takes_what_each_command_prints(server: Server, work: str, caller: str) -> None:
     dts = Shell(server, caller)
     printed = [*dts.ids(f"run {JOB}"), *dts.ids(f"job history {JOB}"), *dts.ids("list"), f"{JOB}#1", f"{JOB} #1"]

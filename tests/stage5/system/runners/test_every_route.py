@@ -62,7 +62,7 @@ def test_every_route_and_page_has_a_rule(world: World) -> None:
         ("runner", None),
         # Only for a runner does it matter whose object it is.
         *(pytest.param(caller, 1, marks=pytest.mark.long) for caller in OTHER_CALLERS),
-        *(pytest.param(caller, None, marks=[pytest.mark.long, pytest.mark.exhaustive]) for caller in OTHER_CALLERS),
+        *(pytest.param(caller, None, marks=pytest.mark.long) for caller in OTHER_CALLERS),
     ],
 )
 def test_each_caller_is_admitted_where_its_role_is_listed_and_nowhere_else(

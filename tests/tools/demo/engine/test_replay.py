@@ -16,7 +16,6 @@ from dts_tools.lab.processes import find
 from dts_tools.lab.until import until
 from tests.stage1.guards import Guard
 from tests.support.doc_pages import ROOT
-from tests.support.selection import first_in_ci
 from tests.tools.demo.replays.replaying import DTS, run_dts
 
 BROKEN_GUARDS = [
@@ -43,13 +42,14 @@ BROKEN_GUARDS = [
 
 @pytest.mark.long
 @pytest.mark.timed
-@pytest.mark.parametrize("broken", first_in_ci(BROKEN_GUARDS), ids=lambda broken: broken[0])
+@pytest.mark.parametrize("broken", BROKEN_GUARDS, ids=lambda broken: broken[0])
 def test_a_broken_guard_fails_the_replay_of_its_stage(broken: tuple[str, ...], tmp_path: Path) -> None:
     number, claim, file, code, replacement = broken
     for package in {"dts_start", "dts_client", "common", file.partition("/")[0]}:
         shutil.copytree(ROOT / package, tmp_path / package)
     # `common` links the Lua modules of the `stage5_ops` that is next to it.
-    (tmp_path / "stage5_ops").symlink_to(ROOT / "stage5_ops")
+    if not (tmp_path / "stage5_ops").exists():
+        (tmp_path / "stage5_ops").symlink_to(ROOT / "stage5_ops")
     Guard(claim, file, ((code, replacement),), ()).switch_off(tmp_path)
 
     done = run_dts("replay", number, PYTHONPATH=f"{tmp_path}:{ROOT}")
@@ -71,9 +71,7 @@ def test_a_demo_on_fakeredis_names_no_second_terminal() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "ending", first_in_ci([signal.SIGINT, signal.SIGTERM, signal.SIGKILL]), ids=lambda number: number.name
-)
+@pytest.mark.parametrize("ending", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
 def test_an_interrupted_replay_leaves_nothing_behind(ending: signal.Signals, tmp_path: Path) -> None:
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with subprocess.Popen([DTS, "replay", "3"], env=environment, stdout=subprocess.DEVNULL) as replay:

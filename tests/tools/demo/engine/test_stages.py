@@ -12,7 +12,6 @@ from dts_tools.demo.engine.player import ClaimFailed
 from dts_tools.demo.engine.scenario import Claim, Gap
 from dts_tools.demo.engine.worlds import private_world
 from dts_tools.lab.stages import StageSpec, load_stages
-from tests.support.selection import first_in_ci
 from tests.support.shared_stage import stage_on_shared_servers
 from tests.tools.demo.engine.recording import RecordingAudience, player
 
@@ -26,7 +25,7 @@ WITH_OWN_SERVERS = [
 
 
 @pytest.mark.parametrize("profile", ["real"], indirect=True)
-@pytest.mark.parametrize("number", first_in_ci(WITH_OWN_SERVERS, 2))
+@pytest.mark.parametrize("number", WITH_OWN_SERVERS)
 def test_all_claims_are_true_and_all_gaps_exist(number: str, profile: str) -> None:
     _check_lesson(load_stages()[number], profile)
 

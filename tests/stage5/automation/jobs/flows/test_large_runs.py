@@ -137,8 +137,8 @@ def test_the_waiting_tasks_of_a_large_run_are_checked_less_often(flows: Flows) -
     [
         "items",
         "shards in items",
-        pytest.param("items in items", marks=pytest.mark.exhaustive),
-        pytest.param("doubling", marks=pytest.mark.exhaustive),
+        "items in items",
+        "doubling",
     ],
 )
 def test_a_run_leaves_room_in_the_queue_and_still_ends(flows: Flows, shape: str) -> None:

@@ -13,7 +13,6 @@ from tests.stage5.automation.jobs.random_runs.release_story import (
     ReleaseStory,
 )
 from tests.stage5.automation.jobs.random_runs.schedule_story import ScheduleStory
-from tests.support.selection import first_in_ci
 from tests.support.store_invariants import assert_consistent
 
 STORIES = (ScheduleStory, ReleaseStory, DeclaredReleaseStory, NeglectedReleaseStory)
@@ -21,7 +20,7 @@ SEEDS = range(*map(int, os.environ.get("RUN_SEEDS", "40").split(":")))
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", first_in_ci(SEEDS, 12))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_machines_and_receivers_get_what_the_model_says(redis: Redis, seed: int) -> None:
     cluster = Cluster(redis)
     story = STORIES[seed % len(STORIES)](cluster, Random(seed))

@@ -190,7 +190,7 @@ def _play(redis: Redis, archive: Archive, seed: int, *, rounds: int) -> None:
     assert len({task_id for task_id, _ in busy.tasks}) < len(busy.tasks), "no id has recurred"
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(1, SEEDS))])
+@pytest.mark.parametrize("seed", range(SEEDS))
 def test_lists_have_no_gap_and_no_repeat_while_tasks_move(redis: Redis, archive: Archive, seed: int) -> None:
     _play(redis, archive, seed, rounds=1)
 

@@ -156,7 +156,7 @@ def test_the_most_common_reads_are_the_same_from_the_archive(history: History, l
         # The steps differ only in what Redis still has. The last one reads all there is from the archive.
         pytest.param("postgres", ["drop_stubs"], id="postgres"),
         pytest.param("sqlite", ["evict"], id="sqlite"),
-        pytest.param("sqlite", STEPS, id="sqlite-all", marks=pytest.mark.exhaustive),
+        pytest.param("sqlite", STEPS, id="sqlite-all"),
     ],
     indirect=["archive_settings"],
 )

@@ -21,9 +21,7 @@ WRITING = ("archive-read", "archive-output-written", "archive-rows-written")
 LEAVING = ("archive-marked", "archive-output-dropped", "archive-evicted")
 
 
-@pytest.mark.parametrize(
-    "archive_settings", ["sqlite", pytest.param("postgres", marks=pytest.mark.exhaustive)], indirect=True
-)
+@pytest.mark.parametrize("archive_settings", ["sqlite", "postgres"], indirect=True)
 def test_a_manager_that_is_killed_after_each_step_loses_nothing(system: System) -> None:
     system.run("long", noise("long"))
     system.run("silent", "", Status.SUCCESS)

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from dts_tools.lab.ports import LOOPBACK, free_ports
+from dts_tools.lab.until import until
+from tests.house.runner.small_project import SmallProject
+from tests.runner.measuring import read_measurements
+from tests.runner.priority import CONTROLLER
 from tests.support.doc_pages import ROOT
-from tests.support.durations import read_times
-from tests.support.priority import CONTROLLER
-from tests.support.recorded_times import Times, part_of, read_record, record_text
 
 pytestmark = pytest.mark.long
 
@@ -58,23 +59,28 @@ def test_waits(): time.sleep(0.5)
 
 def test_works():
     psutil.Popen([{sys.executable!r}, "-c", "import time\\nwhile time.process_time() < 0.5: pass"]).wait()
+
+def test_an_orphan_works():
+    work = "import os, time\\nif not os.fork():\\n    while time.process_time() < 0.5: pass"
+    psutil.Popen([{sys.executable!r}, "-c", work], stdout=-1).communicate()
+"""
+SHARING_A_FIXTURE = """
+@pytest.fixture(scope="module")
+def server():
+    end = time.process_time() + 0.6
+    while time.process_time() < end: pass
+
+@pytest.mark.parametrize("number", range(2))
+def test_shares(server, number): pass
 """
 CI = (ROOT / ".ci/test", "test")
 
 
 def run(folder: Path, tests: str, *command: str | Path, options: str = "") -> subprocess.CompletedProcess[str]:
     """Run a command in a project that has these tests and our plug-ins."""
-    (folder / "test_it.py").write_text(HEAD + tests)
-    plugins = " ".join(
-        f"-ptests.support.{name}" for name in ("needs", "selection", "timed", "recorded_times", "durations")
-    )
-    (folder / "pytest.ini").write_text(
-        f"[pytest]\naddopts = -q {plugins} -pxdist.plugin\nmarkers = timed\n needs\n long\n exhaustive"
-    )
-    (folder / ".venv").symlink_to(sys.prefix)
-    (folder / "Makefile").write_text(f"test:\n\t.venv/bin/pytest {options} $(ARGS)\n")
-    environ = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    return subprocess.run(command, cwd=folder, env=environ, capture_output=True, text=True, check=False)
+    project = SmallProject(folder, {"test_it.py": HEAD + tests})
+    project.write({"Makefile": f"test:\n\t.venv/bin/pytest {options} $(ARGS)\n"})
+    return project.run(*command)
 
 
 @pytest.mark.parametrize(
@@ -94,32 +100,26 @@ def test_ci_fails_and_repeats_nothing(tmp_path: Path, test: str, message: str) -
 
 
 def test_a_run_that_is_cut_off_has_named_its_failures(tmp_path: Path) -> None:
-    tests = "def test_bad(): raise ValueError(6 * 7)\ndef test_cut_off(): psutil.Process().kill()"
-    printed = run(tmp_path, tests, *CI).stdout
-    assert "FAILED test_it.py::test_bad" in printed
-    assert "ValueError: 42" in printed
+    tests = "def test_bad(): raise ValueError(6 * 7)\ndef test_cut_off(): time.sleep(600)"
+    project = SmallProject(tmp_path, {"test_it.py": HEAD + tests})
+    with project.started("-n1") as output:
+        until(lambda: "ValueError: 42" in output.read_text(), within=60)
+        assert "FAILED test_it.py::test_bad" in output.read_text()
 
 
 def test_the_times_tell_waiting_from_the_work_of_a_child_process(tmp_path: Path) -> None:
-    run(tmp_path, WAITING_AND_WORKING, "make", options="--times=times.txt")
-    times = read_times(tmp_path / "times.txt")
+    run(tmp_path, WAITING_AND_WORKING, "make", options="-n1 --times=times.jsonl")
+    times = read_measurements(tmp_path / "times.jsonl")
     waits, works = times["test_it.py::test_waits"], times["test_it.py::test_works"]
     assert waits.processor < 0.4 < min(waits.wall, works.processor)
+    assert times["test_it.py::test_an_orphan_works"].processor > 0.4
 
 
-def test_the_parts_of_the_tests_take_about_the_same_time(tmp_path: Path) -> None:
-    seconds = {"a.py::test_a[1]": 20, "a.py::test_a[2]@group": 30, "b.py::test_b": 30, "c.py::test_c": 1}
-    (record := tmp_path / "record").write_text(record_text({test: Times(wall, 1, 1) for test, wall in seconds.items()}))
-    assert read_record(record)["a.py::test_a"] == Times(50, 2, 2)
-    assert [part_of(file, 2, record) for file in ("a.py", "b.py", "c.py")] == [1, 2, 2]
-
-
-def test_a_file_that_the_record_lacks_runs_in_exactly_one_part(tmp_path: Path) -> None:
-    outputs = []
-    for part in ("1/2", "2/2"):
-        (folder := tmp_path / part[0]).mkdir()
-        outputs.append(run(folder, "", "make", options=f"--part={part}").stdout)
-    assert sum("1 passed" in output for output in outputs) == 1
+def test_the_tests_of_a_file_share_the_time_of_its_fixture(tmp_path: Path) -> None:
+    run(tmp_path, SHARING_A_FIXTURE, "make", options="--times=times.jsonl")
+    times = read_measurements(tmp_path / "times.jsonl")
+    assert min(times[f"test_it.py::test_shares[{number}]"].processor for number in range(2)) > 0.25
+    assert times["test_it.py::test_good"].processor < 0.25
 
 
 def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
@@ -131,30 +131,8 @@ def test_outside_of_ci_each_missing_need_gets_one_line(tmp_path: Path) -> None:
     ]
 
 
-def test_tests_with_needs_and_exhaustive_ones_are_long(tmp_path: Path) -> None:
-    seeds = "[1, pytest.param(2, marks=pytest.mark.exhaustive)]"
-    tests = WITH_NEEDS + f"@pytest.mark.parametrize('seed', {seeds})\ndef test_more(seed): pass"
-    assert "2 passed, 3 deselected" in run(tmp_path, tests, "make", options="-m 'not long'").stdout
-
-
-def test_a_function_that_ci_would_never_run_is_refused(tmp_path: Path) -> None:
-    done = run(tmp_path, "@pytest.mark.exhaustive\ndef test_rare(): pass", "make")
-    assert (done.returncode, "CI would never run test_rare" in done.stdout) == (2, True)
-
-
-@pytest.mark.parametrize(
-    ("instead", "code"),
-    [
-        ("test_it.py::test_short", 0),
-        ("test_it.py::test_gone", 2),
-        ("gone.py::test_short", 2),
-        ("test_it.py::test_rare", 2),
-    ],
-)
-def test_only_a_test_that_ci_runs_can_replace_a_trial(tmp_path: Path, instead: str, code: int) -> None:
-    tests = f"def test_short(): pass\n@pytest.mark.exhaustive(instead={instead!r})\ndef test_rare(): pass"
-    done = run(tmp_path, tests, "make")
-    assert (done.returncode, "CI would never run test_rare" in done.stdout) == (code, bool(code))
+def test_tests_with_needs_are_long(tmp_path: Path) -> None:
+    assert "1 passed, 2 deselected" in run(tmp_path, WITH_NEEDS, "make", options="-m 'not long'").stdout
 
 
 def test_a_misspelled_need_does_not_just_remove_its_test(tmp_path: Path) -> None:
@@ -183,10 +161,9 @@ def test_timed_tests_get_the_processor_first_where_the_kernel_allows_it(tmp_path
 
 
 def test_on_a_busy_machine_without_priorities_timed_tests_run_alone(tmp_path: Path) -> None:
-    (tmp_path / "conftest.py").write_text("from tests.support import priority\npriority.CONTROLLER /= 'missing/cpu'")
+    (tmp_path / "conftest.py").write_text("from tests.runner import priority\npriority.CONTROLLER /= 'missing/cpu'")
     done = run(tmp_path, TIMED, *CI, options="-n3 --dist loadgroup")
     assert done.stdout.endswith("\n4 passed, 0 failed\n"), done.stdout
-    assert re.search(r" 4  all\n\nseconds  processor  tests  the 30 slowest tests\n(.*test_.*\n){4}", done.stdout)
 
 
 def test_heavy_tests_run_alone_even_while_the_cores_are_idle(tmp_path: Path) -> None:

@@ -1,9 +1,9 @@
 """A pytest plug-in that decides how many tests run at once.
 
 Tests with the mark `timed` are about a time limit on a real clock, which an overloaded machine can miss. Where they can
-get the processor first (priority.py), one worker for every two cores runs them beside the other tests. Elsewhere they
-run last, and one starts only if no other test runs, or if the cores have time to spare. The few in `make test` must
-pass on a busy machine. Three kinds are different:
+get the processor first (priority.py), a few workers run them beside the other tests (order.py). Elsewhere they run
+last, and one starts only if no other test runs, or if the cores have time to spare. The few in `make test` must pass
+on a busy machine. Three kinds are different:
 
     timed(alone=True)     loads all cores, so it runs last, and no other test runs beside it
     timed(bursts=True)    has pauses in which another test would start, so it runs alone unless it can get priority
@@ -24,8 +24,8 @@ from typing import Any
 import psutil
 import pytest
 
-from tests.support.priority import enter_group, priority_groups
-from tests.support.selection import is_quick
+from tests.runner.priority import enter_group, priority_groups
+from tests.runner.quick import is_quick
 
 MAX_CORES = 8
 """More workers gain little, because each one collects all tests."""
@@ -47,11 +47,19 @@ def cores() -> int:
 @pytest.hookimpl(optionalhook=True, tryfirst=True)
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Tests wait half of their time, so each core gets two workers. The further ones are for tests that mostly wait."""
-    return 2 * cores() + (1 if is_quick(config) else 2)
+    return 2 * cores() + (1 if is_quick(config) else 4)
 
 
 def is_timed(item: pytest.Item) -> bool:
     return item.get_closest_marker("timed") is not None
+
+
+def kind_of(item: pytest.Item) -> str:
+    """Return `alone`, `waiting`, `timed` for any other timed test, or `plain`."""
+    for kind in ("alone", "waiting"):
+        if _is(item, kind):
+            return kind
+    return "timed" if is_timed(item) else "plain"
 
 
 def phase(item: pytest.Item) -> int:
@@ -63,8 +71,7 @@ def phase(item: pytest.Item) -> int:
 
 def has_priority(item: pytest.Item) -> bool:
     """Return whether a test runs beside the ordinary ones, and gets the processor before them."""
-    is_usual_kind = not (_is(item, "alone") or _is(item, "waiting"))
-    return is_timed(item) and is_usual_kind and item.config.stash[GROUPS] is not None
+    return kind_of(item) == "timed" and item.config.stash[GROUPS] is not None
 
 
 def pytest_configure(config: pytest.Config) -> None:
