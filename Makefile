@@ -3,9 +3,6 @@
 
 UV ?= uv
 PYTHON ?=
-# `make test-changed` tests what differs from this commit, for about this many minutes.
-SINCE ?= HEAD
-MINUTES ?= 5
 ARGS ?=
 # `auto` goes by the cores (tests/runner/timed.py). Chosen tests run in one process, which starts sooner.
 WORKERS ?= $(if $(findstring -k,$(ARGS))$(findstring tests/,$(ARGS)),0,auto)
