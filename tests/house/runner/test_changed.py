@@ -99,6 +99,14 @@ def test_the_printed_command_runs_the_tests_that_did_not_fit(project: SmallProje
     assert ("test_served PASSED" in rest, "1 passed" in rest) == (True, True), rest
 
 
+def test_without_minutes_the_tests_are_only_listed(project: SmallProject) -> None:
+    project.replace("shop.py", "sum(prices)", "0")
+    (project.folder / "tests/test_empty.py").write_bytes(b"# coding: latin-1\n# caf\xe9")
+    done = project.python("tests.runner.changed", "--minutes", "0")
+    assert (done.returncode, chosen(project)) == (0, set()), done.stderr
+    assert "tests/test_total.py" in (project.folder / "build/changed/rest.txt").read_text()
+
+
 def test_a_new_test_file_runs_with_each_change_until_it_is_recorded(project: SmallProject) -> None:
     project.write({"tests/test_discount.py": "import shop\ndef test_discount(): assert shop.discount(8) == 4"})
     project.commit()

@@ -9,6 +9,8 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from tests.runner.budget import with_unrecorded
 from tests.runner.changed.choice import Choice, in_order, seconds_of, split
 from tests.runner.changed.definitions import changed_names, definitions_in
@@ -48,6 +50,7 @@ def tests_of_changes(since: str) -> tuple[list[set[str]], set[str]]:
         sys.exit(
             f"Nothing has changed since {since}. To test commits, name an earlier one: make test-changed SINCE=HEAD~1"
         )
+    say(f"Files changed since {since}: {len(paths)}")
     sources = Sources(ROOT, present_paths(ROOT))
     reach = read_reach()
     finder = Finder(sources, reach)
@@ -55,7 +58,6 @@ def tests_of_changes(since: str) -> tuple[list[set[str]], set[str]]:
     readers = {path: readers_of(path, finder.test_files) for path in paths}
     unrecorded = finder.test_files.difference(reach.test_files)
 
-    say(f"Changed since {since}:")
     _say_some([f"{place}: {_count(tests)}" for place, tests in sorted(reaching.items(), key=lambda pair: len(pair[1]))])
     say(f"Chosen by the paths of these files: {_count(set().union(*readers.values()))}.")
     if unrecorded:
@@ -68,7 +70,8 @@ def tests_of_changes(since: str) -> tuple[list[set[str]], set[str]]:
 def run(chosen: list[Choice], words: list[str]) -> int:
     workers = "0" if sum(choice.wall for choice in chosen) < ONE_PROCESS_BELOW else "auto"
     options = [f"--listed={CHOSEN}", "-n", workers, "--dist", "loadgroup", f"--maxfail={MAX_FAILURES}"]
-    return subprocess.run([sys.executable, "-m", "pytest", *options, *words], cwd=ROOT, check=False).returncode
+    done = subprocess.run([sys.executable, "-m", "pytest", *options, *words], cwd=ROOT, check=False)
+    return 0 if done.returncode == pytest.ExitCode.NO_TESTS_COLLECTED else done.returncode
 
 
 def say(line: str) -> None:
@@ -97,7 +100,9 @@ def _write(file: Path, choices: list[Choice]) -> None:
 
 
 def _parse_arguments() -> tuple[Namespace, list[str]]:
-    parser = ArgumentParser(prog="make test-changed", description=__doc__, allow_abbrev=False, add_help=False)
+    parser = ArgumentParser(
+        usage="make test-changed [SINCE=COMMIT] [MINUTES=NUMBER]", allow_abbrev=False, add_help=False
+    )
     parser.add_argument("--since", default="HEAD")
     parser.add_argument("--minutes", type=float, default=5)
     return parser.parse_known_args()
@@ -114,8 +119,10 @@ def main() -> int:
     chosen, rest = split(in_order(changes, with_unrecorded(read_record(), test_files)), 60 * arguments.minutes)
     _write(CHOSEN, chosen)
     _write(REST, rest)
-    say(f"Running tests of {_describe(chosen)} on a slow machine. {CHOSEN} lists them.")
-    code = run(chosen, words) if chosen else 0
+    code = 0
+    if chosen:
+        say(f"Running tests of {_describe(chosen)} on a slow machine. {CHOSEN} lists them.")
+        code = run(chosen, words)
     if rest:
         say(f"Further tests of {_describe(rest)}, also reach these changes:\n  make test-all ARGS=--listed={REST}")
     return code

@@ -43,7 +43,7 @@ def split(choices: Iterable[Choice], seconds: float) -> tuple[list[Choice], list
     chosen, rest = [], []
     machine = serial = 0.0
     for choice in choices:
-        if max(machine + choice.machine, serial + choice.serial, choice.wall) > seconds:
+        if max(machine + choice.machine, serial + choice.serial, choice.wall) >= seconds:
             rest.append(choice)
             continue
         chosen.append(choice)

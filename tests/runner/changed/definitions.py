@@ -26,15 +26,29 @@ class Definition:
     def names(self) -> set[str]:
         """The names that it uses."""
         found = set()
-        for node in self._walk():
+        for node in self._all_nodes:
             match node:
                 case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name):
                     found.add(name)
         return found
 
     @cached_property
+    def imports(self) -> set[str]:
+        """The full names of what it imports."""
+        found = set()
+        for node in self._all_nodes:
+            match node:
+                case ast.Import():
+                    found.update(alias.name for alias in node.names)
+                case ast.ImportFrom():
+                    found.update(f"{node.module}.{alias.name}" for alias in node.names)
+        return found
+
+    @cached_property
     def strings(self) -> set[str]:
-        return {node.value for node in self._walk() if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+        return {
+            node.value for node in self._all_nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        }
 
     @property
     def is_cached(self) -> bool:
@@ -44,9 +58,9 @@ class Definition:
         ]
         return bool(Definition(decorators).names & {"cache", "lru_cache"})
 
-    def _walk(self) -> Iterator[ast.AST]:
-        for node in self.nodes:
-            yield from ast.walk(node)
+    @cached_property
+    def _all_nodes(self) -> list[ast.AST]:
+        return [inner for node in self.nodes for inner in ast.walk(node)]
 
 
 def definitions_in(source: bytes, path: str) -> dict[str, Definition]:

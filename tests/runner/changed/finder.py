@@ -4,13 +4,18 @@ A recorded function or template is reached by the test files in its record. Anyt
 function or a script, is reached by the tests of the places that use it.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+import functools
+import operator
+from collections import defaultdict, deque
+from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from tests.runner.changed.definitions import NAMELESS
 from tests.runner.changed.sources import Place, Sources
 from tests.runner.reach.record import Reach
+
+MAX_STEPS = 3
+"""How far a search follows users in Python. Through classes that name each other, it would reach the whole project."""
 
 
 class Finder:
@@ -26,21 +31,30 @@ class Finder:
                 self._moved[name] |= bits
 
     def tests_of(self, changed: Place) -> set[str]:
-        """If that finds none, return the tests of the code around the place."""
-        return self._tests_of_all([changed]) or self._tests_of_all(self._surroundings(changed))
+        """If no user of the place has a test, return the tests of the code around it."""
+        return self._tests_at(self._with_users(changed)) or self._tests_at(set(self._surroundings(changed)))
 
-    def _tests_of_all(self, places: Iterable[Place]) -> set[str]:
-        seen = set(places)
-        waiting = list(seen)
-        bits = 0
+    def _tests_at(self, places: set[Place]) -> set[str]:
+        bits = functools.reduce(operator.or_, map(self._recorded, places), 0)
+        return self.test_files & (self._reach.tests(bits) | {place.path for place in places})
+
+    def _with_users(self, changed: Place) -> set[Place]:
+        """Return the place, its users, their users and so on, up to recorded functions and tests."""
+        seen = {changed}
+        if "." in changed.name and not self._recorded(changed):
+            # A method's name alone, like `get`, would find unrelated callers. So it stands for its class.
+            seen.add(Place(changed.path, changed.name.rpartition(".")[0]))
+        waiting = deque((place, 0) for place in seen)
         while waiting:
-            place = waiting.pop()
-            bits |= self._recorded(place)
+            place, steps = waiting.popleft()
             if place not in self._users:
                 self._users[place] = set(self._find_users(place))
-            waiting.extend(self._users[place] - seen)
-            seen |= self._users[place]
-        return self.test_files & (self._reach.tests(bits) | {place.path for place in seen})
+            new = self._users[place] - seen
+            seen |= new
+            steps += place.path.endswith(".py")
+            if steps < MAX_STEPS:
+                waiting.extend((user, steps) for user in new if user.path not in self.test_files)
+        return seen
 
     def _recorded(self, place: Place) -> int:
         if functions := self._reach.bits.get(place.path):
@@ -62,10 +76,7 @@ class Finder:
             return
         if place.name == NAMELESS:
             yield from self._whole_file(place.path)
-        elif "." in place.name:
-            # A method's name alone, like `get`, would find unrelated callers. So it stands for its class.
-            yield Place(place.path, place.name.rpartition(".")[0])
-        else:
+        elif "." not in place.name:
             yield from self._sources.users_of_name(place)
         yield from (Place(place.path, name) for name in definitions if name.startswith(f"{place.name}."))
 
@@ -74,15 +85,17 @@ class Finder:
         file = PurePosixPath(place.path)
         if file.suffix == ".py":
             yield from self._whole_file(place.path)
-            yield from self._sources.users_of_file(place.path)
+            for user in self._sources.users_of_file(place.path):
+                yield from self._with_users(user)
         if file.parts[0] == "examples" and len(file.parts) > 2:
-            yield from self._sources.users_of_file("/".join(file.parts[:2]))
+            yield from self._with_users(Place("/".join(file.parts[:2])))
         elif file.suffix not in (".py", ".md"):
             for module in self._modules_beside(file):
                 yield from self._whole_file(module)
 
     def _whole_file(self, path: str) -> list[Place]:
-        return [Place(path, name) for name in self._sources.definitions(path)]
+        names = self._sources.definitions(path).keys() | self._reach.bits.get(path, {}).keys()
+        return [Place(path, name) for name in names if self._recorded(Place(path, name))]
 
     def _modules_beside(self, file: PurePosixPath) -> list[str]:
         """Return the Python files in the nearest folder that has any, unless that is the project's folder."""

@@ -38,12 +38,13 @@ class Sources:
         return self._definitions[path]
 
     def users_of_name(self, place: Place) -> Iterator[Place]:
-        """Yield the definitions that use a name at the top of a module, there or in files that name the module."""
-        file = PurePosixPath(place.path)
-        module = file.parent.name if file.stem == "__init__" else file.stem
+        """Yield the definitions that use a name at the top of a module, there or in files that import it."""
+        module = place.path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+        imports = {module, f"{module}.{place.name}", f"{module}.*"}
         for path in self._with_words(f"{module} {place.name}") | {place.path}:
-            definitions = self.definitions(path).items()
-            yield from (Place(path, name) for name, definition in definitions if place.name in definition.names)
+            definitions = self.definitions(path)
+            if path == place.path or any(imports & definition.imports for definition in definitions.values()):
+                yield from (Place(path, name) for name, found in definitions.items() if place.name in found.names)
 
     def users_of_file(self, path: str) -> Iterator[Place]:
         """Yield the definitions that have the end of this path as a string, like "docs/api.md" or "api.md".
@@ -83,13 +84,16 @@ class Sources:
     def _files_of_word(self) -> defaultdict[str, set[str]]:
         files = defaultdict(set)
         for path in self._with_suffix(".py"):
-            for word in set(WORD.findall((self._root / path).read_text())):
+            for word in set(WORD.findall(self._text(path))):
                 files[word].add(path)
         return files
 
     @cached_property
     def _required(self) -> dict[str, list[str]]:
-        return {path: REQUIRED.findall((self._root / path).read_text()) for path in self._with_suffix(".lua")}
+        return {path: REQUIRED.findall(self._text(path)) for path in self._with_suffix(".lua")}
+
+    def _text(self, path: str) -> str:
+        return (self._root / path).read_text(errors="replace")
 
     def _with_suffix(self, suffix: str) -> list[str]:
         return [path for path in self.paths if path.endswith(suffix)]
