@@ -12,9 +12,19 @@ from dts_tools.lab.until import until
 from stage5_ops.automation.calendars.model import Calendar
 from stage5_ops.automation.calendars.operations import StoreCalendars
 from stage5_ops.automation.calendars.store import CalendarStore
-from tests.stage5.console.conftest import Browser, ConsoleBackend, backend, browser, make_api
+from tests.stage5.console.conftest import (
+    Browser,
+    ConsoleApp,
+    ConsoleBackend,
+    Tokens,
+    backend,
+    browser,
+    guarded,
+    make_api,
+    tokens,
+)
 
-__all__ = ["backend", "browser", "make_api"]
+__all__ = ["backend", "browser", "guarded", "make_api", "tokens"]
 
 DAYS = {"holidays": {"2150-01-01": "<b>New Year</b>"}, "workdays": ["2150-01-03"], "validUntil": "2150-06-30"}
 FORM = {"repeat": "cron", "cron": "0 9 * * *", "calendar": "cn", "from": "2150-01-01T00:00Z"}
@@ -36,6 +46,12 @@ def test_a_year_shows_each_kind_of_day_and_the_months_that_are_not_confirmed(bro
     assert re.findall(r'class="day is-(\w+)"', page)[:4] == ["holiday", "usual", "workday", "weekend"]
     assert (page.count("not confirmed"), "<b>" in page, "&lt;b&gt;New Year" in page) == (6, False, True)
     assert [browser.get(f"/calendars/{path}").status for path in ("cn?year=x", "de", "a b")] == [400, 404, 404]
+
+
+def test_a_viewer_gets_no_form_for_a_new_calendar(guarded: ConsoleApp, tokens: Tokens) -> None:
+    viewer = guarded.browser()
+    page = viewer.followed(viewer.log_in(tokens.viewer, "/calendars")).text
+    assert ("/calendars/cn" in page, 'action="/calendars"' in page) == (True, False)
 
 
 def test_a_calendar_is_created_changed_and_deleted(browser: Browser, backend: ConsoleBackend) -> None:
